@@ -15,7 +15,10 @@ def read_directives(text: bytes) -> dict[str, str]:
 
 
 def proofs(user: str, password: str, nonce: str, uri: str, realm: str, authzid: str | None = None) -> tuple[str, str]:
-    """Returns the client's `response` and the `rspauth` that it expects. Source: RFC 2831, 2.1.2.1 and 2.1.3."""
+    """Returns the client's `response` value, and the `rspauth` value that the client expects from the server.
+
+    Source: RFC 2831, 2.1.2.1 and 2.1.3.
+    """
     words = [
         word.encode("latin-1" if max(word, default="") < "\u0100" else "utf-8") for word in (user, realm, password)
     ]

@@ -1,7 +1,8 @@
-"""Runs a tier of tests/tiers.py, or some of its parts: `python -m tests.run_tier TIER [PART...] [-- PYTEST_ARGS]`.
+"""Runs a test tier from tests/tiers.py: `python -m tests.run_tier TIER [PART...] [-- PYTEST_ARGS]`.
 
-Peers and the compiled build are made first. The parts then run one after the other, each in its own pytest, so tests of
-real clusters never share the cores with a compiler or a simulator.
+A tier consists of parts, and each part is one pytest run. The external programs that the tests need (the peers) and the
+mypyc build are prepared first. The parts then run one after the other, so tests of real clusters never share the cores
+with a compiler or a simulator.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ COMPILED_VENV = ROOT / "build" / "test-venv"
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """The outcome of one part."""
+    """The outcome of one pytest run."""
 
     part: Part
     status: int
@@ -43,13 +44,13 @@ class Result:
 
     @property
     def is_ok(self) -> bool:
-        """True if the part passed. A test may skip only because a peer is missing, and never in CI."""
+        """True if the pytest run passed. A test may skip only if an external program is missing, and never in CI."""
         may_skip = bool(self.part.peers) and not is_ci()
         return self.status == 0 and (may_skip or self.skipped_count == 0)
 
 
 def prepare_compiled_venv() -> None:
-    """Installs the compiled wheel and the test libraries. Does not compile again until the sources change."""
+    """Installs the mypyc-compiled wheel and the test libraries. Compiles only if the sources have changed."""
     if (
         run_environment.prepare(COMPILED_VENV, run_environment.choose_kind(is_pure_wanted=False))
         is not BuildKind.COMPILED
@@ -67,7 +68,7 @@ def prepare_compiled_venv() -> None:
 
 
 def prepare(parts: Sequence[Part]) -> None:
-    """Provides everything that the parts need."""
+    """Prepares the external programs and the mypyc build, if the selected tests need them."""
     if peers := list(dict.fromkeys(peer for part in parts for peer in part.peers)):
         status = subprocess.run([sys.executable, "-m", "integration.peers.prefetch", *peers], cwd=ROOT).returncode
         if status != 0:
@@ -77,7 +78,7 @@ def prepare(parts: Sequence[Part]) -> None:
 
 
 def pytest_command(part: Part, workers: int | None) -> list[str]:
-    """The command that runs the part's tests."""
+    """Returns the pytest command line for one part of a test tier."""
     command = [sys.executable, "-m", "pytest"]
     if part.is_compiled:
         # Neither Python nor pytest may put the tree in front of the installed build.
@@ -87,7 +88,7 @@ def pytest_command(part: Part, workers: int | None) -> list[str]:
 
 
 def run_part(part: Part, factor: float | None, workers: int | None, pytest_arguments: Sequence[str]) -> Result:
-    """Runs one pytest and reads its report."""
+    """Runs pytest for one part of a test tier, and returns the result from pytest's report."""
     environment = {**os.environ, **part.environment, scale.VARIABLE: str(factor or part.scale)}
     if part.is_compiled:
         environment["PYTHONSAFEPATH"] = "1"
@@ -110,7 +111,7 @@ def run_part(part: Part, factor: float | None, workers: int | None, pytest_argum
 
 
 def print_summary(tier: str, results: Sequence[Result]) -> None:
-    """Prints one line for each part and the totals."""
+    """Prints one line for each pytest run, and then the totals."""
     print(f"\n{'part':22} {'passed':>7} {'failed':>7} {'skipped':>8} {'minutes':>8}")
     for result in results:
         counts = f"{result.passed_count:7} {result.failed_count:7} {result.skipped_count:8} {result.minutes:8.1f}"
@@ -124,7 +125,7 @@ def print_summary(tier: str, results: Sequence[Result]) -> None:
 
 
 def scale_argument(text: str) -> float:
-    """Parses --scale. Converts the error, because argparse prints only the text of an ArgumentTypeError."""
+    """Parses --scale. Raises ArgumentTypeError, because argparse prints the text of no other exception."""
     try:
         return scale.parse_scale(text)
     except ValueError as error:

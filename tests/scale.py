@@ -15,5 +15,5 @@ def parse_scale(text: str) -> float:
 
 
 def scaled(full_count: int, minimum: int = 1) -> int:
-    """The count for this run. `minimum` is the smallest count at which the test's assertions still hold."""
+    """Returns `full_count` times the scale factor, but at least `minimum`, below which the test's assertions fail."""
     return max(minimum, round(full_count * parse_scale(os.environ.get(VARIABLE, "1"))))

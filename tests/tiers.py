@@ -1,7 +1,7 @@
-"""Assigns every test to its tiers. docs/testing.md describes them, and tests/run_tier.py runs them.
+"""Assigns every test to its tiers. docs/testing.md describes the tiers, and tests/run_tier.py runs them.
 
-The long tier holds every test at full size, so a new test file always runs somewhere. The shorter tiers take folders,
-files or single tests from it, with smaller counts.
+The long tier holds every test at full size, so a new test file always runs somewhere. The shorter tiers select folders,
+files or single tests from the long tier, and run them with fewer seeds and examples.
 """
 
 from __future__ import annotations
@@ -12,19 +12,22 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """Tests that one pytest runs together."""
+    """A set of tests that run in one invocation of pytest."""
 
     name: str
     paths: Sequence[str]
     """Folders, files or single tests."""
     without: Sequence[str] = ()
-    """Folders, files or single tests among `paths` that are left to another part."""
+    """The folders, files or single tests within `paths` that this pytest run excludes, because another run has them."""
     peers: Sequence[str] = ()
-    """Groups of integration/peers/prefetch.py. A part without any must need nothing but Python."""
+    """The external programs that the tests need, as group names from integration/peers/prefetch.py.
+
+    If this is empty, the tests must need nothing but Python.
+    """
     scale: float = 1.0
     is_compiled: bool = True
     workers: int = 3
-    """Tests of real processes wait for much of their time, so three workers fill two cores."""
+    """The number of pytest workers. Tests of real processes often wait, so three workers keep two cores busy."""
     environment: Mapping[str, str] = field(default_factory=dict)
     arguments: Sequence[str] = ()
 

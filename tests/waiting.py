@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 
 TIMEOUT_S = 240.0
-"""Less than pytest's limit for a test, so that the failure comes from here and names the condition."""
+"""The default timeout. It is below pytest's limit for a test, so that a failure names the awaited condition."""
 
 Description = str | Callable[[], str] | None
 

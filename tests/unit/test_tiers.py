@@ -1,4 +1,4 @@
-"""The table of tiers leaves no test out, and the runner reports what pytest found."""
+"""Tests that every test belongs to a tier in tests/tiers.py, and that the tier runner reports pytest's results."""
 
 import pytest
 import yaml
@@ -13,13 +13,13 @@ PARTS = [part for parts in TIERS.values() for part in parts]
 
 
 def files_under(paths):
-    """The test files that the paths name whole."""
+    """Returns the test files in the given folders and files. Paths of single tests (`file::test`) are ignored."""
     roots = [ROOT / path for path in paths if "::" not in path]
     return {file for root in roots for file in (root.rglob("test_*.py") if root.is_dir() else [root])}
 
 
 def files_of(parts):
-    """The test files of which the parts run every test."""
+    """Returns the test files that the given parts of a tier run completely."""
     found = set()
     for part in parts:
         found |= files_under(part.paths) - files_under(path.partition("::")[0] for path in part.without)

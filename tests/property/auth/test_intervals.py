@@ -1,4 +1,4 @@
-"""Unions of intervals against a naive model: sets of all keys of a small alphabet."""
+"""Compares unions of key intervals with a naive model, which lists every key of a small alphabet in a set."""
 
 from itertools import product
 
@@ -14,7 +14,7 @@ ends = st.sampled_from([b"", b"\0", *(key for key in KEYS if len(key) < 3)])
 
 
 def _held(key: bytes, end: bytes) -> set[bytes]:
-    """Returns the model's keys in an interval. The long keys represent the gaps between the short ones."""
+    """Returns the model's keys that are in the interval. Each long key represents all keys between two short keys."""
     if not end:
         return {key}
     if end == b"\0":

@@ -1,4 +1,4 @@
-"""Tests that no bytes from a server make the HTTP/2 client raise, and that fragmentation changes nothing."""
+"""Tests that no input makes the HTTP/2 client raise, and that the way the input is split into reads has no effect."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st

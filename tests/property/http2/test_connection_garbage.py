@@ -1,4 +1,4 @@
-"""Tests that an HTTP/2 server connection survives any bytes, respects its windows, and ignores fragmentation."""
+"""Tests that an HTTP/2 server connection survives any input, however it is split, and respects flow control."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st

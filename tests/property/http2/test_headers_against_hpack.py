@@ -30,7 +30,7 @@ def test_what_hpack_encodes_is_read(blocks: list[tuple[list[tuple[bytes, bytes]]
 @settings(max_examples=scaled(200), deadline=None)
 @given(blocks=st.lists(pairs, max_size=12), repeats=st.integers(1, 3))
 def test_a_cached_head_equals_a_freshly_decoded_one(blocks: list[list[tuple[bytes, bytes]]], repeats: int) -> None:
-    """Go's encoder indexes every field, so the same block can recur after the table has changed."""
+    """Go's HPACK encoder adds every field to the dynamic table, so identical bytes can later mean other headers."""
     encoder, decoder = Encoder(), HeaderDecoder()
     start = [(b":method", b"GET"), (b":scheme", b"http"), (b":path", b"/")]
     for fields in blocks * 2:

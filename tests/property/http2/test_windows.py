@@ -36,7 +36,7 @@ class Windows:
         self.initial = WINDOW_DEFAULT
         self.asked: Final[list[int]] = []
         self.streams: Final = dict.fromkeys(STREAM_IDS, 0)
-        """Each stream's window, relative to the initial window."""
+        """The window of each stream, as an offset from the initial window size."""
         self.received: Final = dict.fromkeys(STREAM_IDS, 0)
         self.ended: Final[set[int]] = set()
 

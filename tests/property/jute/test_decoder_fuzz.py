@@ -1,6 +1,7 @@
-"""Seeded mutation of valid bytes against every decoder: a record or a JuteError, in bounded steps and memory.
+"""Fuzzes every jute decoder with mutations of valid records.
 
-The seed is printed on failure; ZKBRIDGE_FUZZ_SEED replays it.
+A decoder must return a record or raise JuteError, within a bounded number of steps and a bounded amount of memory. A
+failure prints the seed, and ZKBRIDGE_FUZZ_SEED replays that seed.
 """
 
 import gc
@@ -39,7 +40,7 @@ def decoders() -> dict[str, Decoder]:
 
 
 def corpus() -> list[bytes]:
-    """One or more valid bodies of each shape of record."""
+    """Returns valid encoded records for the fuzzer to mutate, at least one for each record layout."""
     acl = [records.ACL(31, records.Id("world", "anyone")), records.ACL(1, records.Id("digest", "u:hash="))]
     stat = records.Stat(1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11)
     create = records.CreateRequest("/a/b", b"data", acl, 1)
@@ -112,7 +113,7 @@ def test_mutated_records_give_a_record_or_a_jute_error() -> None:
 
 @contextmanager
 def line_budget(lines_max):
-    """Fails the block as soon as the functions that it calls have executed more than `lines_max` lines of Python."""
+    """Fails the `with` block as soon as the functions called in it have executed more than `lines_max` lines."""
     line_count = 0
 
     def trace(frame, event, argument):
@@ -165,7 +166,7 @@ def test_mutated_streams_give_frames_or_a_jute_error() -> None:
 
 
 def test_a_huge_declared_count_allocates_nothing_beyond_the_frame() -> None:
-    """Each decoder gets 64 KiB in which every aligned int, hence every length and count, is huge."""
+    """Each decoder gets 64 KiB in which every aligned integer, and so every length and count, is huge."""
     for value in (b"\x7f\xff\xff\xff", b"\x00\x00\xff\xf0", b"\x80\x00\x00\x00"):
         raw = value * 16384
         for name, decode in decoders().items():
@@ -178,7 +179,10 @@ def test_a_huge_declared_count_allocates_nothing_beyond_the_frame() -> None:
 
 
 def test_a_frame_full_of_the_smallest_elements_costs_a_bounded_multiple_of_itself() -> None:
-    """Elements are objects, so the bound is a factor. The worst case, strings of one invalid byte, reaches 17."""
+    """Each decoded element is a Python object, so memory use is a multiple of the frame's size.
+
+    The worst case is a list of strings of one invalid byte each, which takes 17 times the frame's size.
+    """
     count = 50_000
     strings = count.to_bytes(4, "big") + bytes(4 * count)
     bad_strings = count.to_bytes(4, "big") + b"\x00\x00\x00\x01\xff" * count

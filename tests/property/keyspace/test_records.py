@@ -1,4 +1,4 @@
-"""The hand-written records against the classes generated from the schema."""
+"""Compares the hand-written codecs of the stored records with the protobuf classes generated from their schema."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Store, lessor and applier against a model that keeps a whole dict for each revision."""
+"""Compares the MVCC store and its leases with a naive model, which keeps a full copy of all keys for each revision."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -47,7 +47,7 @@ class Model:
         return sorted(found for found in state if found >= key and (end == b"\0" or found < end))
 
     def apply(self, command: Command) -> list[tuple[int, bytes]] | None:
-        """Applies a command and returns the kinds and keys of its events, or None if it is rejected."""
+        """Applies a command and returns the type and key of each event, or None if the command is rejected."""
         if isinstance(command, LeaseGrant):
             if command.lease_id in self.leases:
                 return None
@@ -165,7 +165,7 @@ def check_same(applier: Applier, model: Model) -> None:
 @settings(max_examples=scaled(150), deadline=None)
 @given(st.lists(st.tuples(commands, st.integers(0, 9)), max_size=40))
 def test_any_commands_leave_what_a_dict_for_each_revision_holds(script: list[tuple[Command, int]]) -> None:
-    """Also across restarts at any point, and with compactions half done."""
+    """The script also restarts the store at random points, and leaves some compactions half done."""
     engine = MemoryEngine()
     applier = Applier(Store(engine), Lessor(engine))
     model = Model()
@@ -195,7 +195,7 @@ def test_any_commands_leave_what_a_dict_for_each_revision_holds(script: list[tup
 @settings(max_examples=scaled(60), deadline=None)
 @given(st.lists(commands, max_size=40), st.integers(1, 5))
 def test_history_read_back_is_what_happened(script: list[Command], page: int) -> None:
-    """Whole revisions, in order, from any point that is not compacted."""
+    """The history is read in pages of whole revisions, which together must equal the events of the writes."""
     engine = MemoryEngine()
     applier = Applier(Store(engine), Lessor(engine))
     seen: list[list[KeyEvent]] = []

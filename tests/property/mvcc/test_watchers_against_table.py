@@ -1,4 +1,7 @@
-"""Compares the watch hub with a list of all events, under slow clients, late starts and compaction."""
+"""Compares the events that watchers receive with a list of all events.
+
+The runs include slow clients, watches that start in the past, and compactions.
+"""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -16,7 +19,7 @@ KEYS = [b"a", b"b", b"c"]
 
 class Silent(WatchOutlet):
     def responses_ready(self) -> None:
-        """The test drains by itself."""
+        """Does nothing, because the test polls for the responses."""
 
 
 write = st.tuples(st.just("write"), st.lists(st.sampled_from(KEYS), min_size=1, max_size=3, unique=True), st.booleans())

@@ -1,4 +1,4 @@
-"""Tests that after any writes by an etcd client the replica equals the one that a restart would load."""
+"""Tests that after any writes by an etcd client the in-memory tree equals the tree that a restart would load."""
 
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
@@ -89,7 +89,7 @@ def _events(writer: Writer, transaction: list[tuple[bytes, bytes | None]]) -> li
 
 
 def _take(writer: Writer, events: list[StoreEvent]) -> None:
-    """Applies the events to the store and the replica, then repairs any stale children keys."""
+    """Applies the events to the store and the in-memory tree, then updates the parents' stored child metadata."""
     store = writer.store
     store.revision += 1
     for event in events:
@@ -122,7 +122,7 @@ _CONFIG_WITHOUT_DATA = (
 def test_foreign_writes_leave_the_replica_that_a_restart_would_load(
     transactions: list[list[tuple[bytes, bytes | None]]],
 ) -> None:
-    """Transactions that would make the tree invalid are skipped, because store and replica then differ by design."""
+    """Transactions that would corrupt the tree are skipped, because the server deliberately ignores such writes."""
     writer = _world()
     for transaction in transactions:
         events = _events(writer, transaction)

@@ -1,4 +1,4 @@
-"""Tests that incrementally updated quota stats equal a full count and the stats after a reload."""
+"""Tests that the incrementally updated usage of each quota equals a full recount, also after the tree is reloaded."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -35,7 +35,7 @@ _sessions = st.sampled_from((0x100000000000001, 0x100000000000002))
 
 
 def _quota_creates() -> list[tuple[int, tuple[str, object], int]]:
-    """Returns the creates that zkCli's setquota would send, limits before stats."""
+    """Returns the create requests that zkCli's `setquota` would send: `zookeeper_limits`, then `zookeeper_stats`."""
     paths: dict[str, bytes | None] = {}
     for quota in QUOTAS:
         at = "/zookeeper/quota"

@@ -29,7 +29,7 @@ _STEPS = 120
 
 
 class _Walk:
-    """Draws requests from one seed."""
+    """Generates a random sequence of requests from one seed."""
 
     def __init__(self, seed: int) -> None:
         self._random = random.Random(seed)

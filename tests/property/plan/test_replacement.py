@@ -1,4 +1,4 @@
-"""Tests that a full reload brings a stale replica up to the store's state in one revision."""
+"""Tests that reloading all keys brings a stale in-memory tree up to the store's state in one step."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -15,7 +15,7 @@ from zkbridge.keyspace.replacement import Replacement
 def test_reloading_the_store_leaves_the_replica_that_a_restart_would_load(
     script: list[tuple[int, tuple[str, object], int]], known_count: int
 ) -> None:
-    """The replica stops after the first steps of the script while the store continues."""
+    """The in-memory tree receives only the first `known_count` writes of the script, and the store receives all."""
     replica = run_script(script[:known_count], False)[0].store.load()
     store = run_script(script, False)[0].store
     replacement = Replacement(replica, KEYSPACE)

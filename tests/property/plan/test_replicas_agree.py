@@ -1,4 +1,7 @@
-"""Tests that plans, store events and a reload give the same tree for random writes with any number in flight."""
+"""Tests that three ways to build the in-memory tree agree: from the planned writes, from etcd events, by a reload.
+
+The writes are random, and any number of them may be in flight.
+"""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -117,7 +120,7 @@ def _plan(kind: str, request: object, overlay: Overlay, context: PlanContext) ->
 
 
 def run_script(script: list[tuple[int, tuple[str, object], int]], are_in_flight: bool) -> tuple[Writer, list[object]]:
-    """Plans a script, each step in its own millisecond; returns the outcomes, answers of plans included."""
+    """Runs each request of the script in a millisecond of its own. Returns the fixture and each request's outcome."""
     writer = Writer()
     outcomes: list[object] = []
     plans: list[tuple[int, Plan]] = []

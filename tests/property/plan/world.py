@@ -1,4 +1,4 @@
-"""The fixture of the planning property tests: an in-memory store and the replicas that follow it."""
+"""An in-memory store and the trees that follow it, for tests that translate ZooKeeper writes into etcd operations."""
 
 from zkbridge.backend.interface import StoreEvent
 from zkbridge.commit.decisions import Origin, decode_decision, encode_note_prefix, encode_plan_note
@@ -12,14 +12,17 @@ KEYSPACE = Keyspace(b"/zk/")
 
 
 class Store:
-    """etcd's revisions, transactions and leases, as far as plans need them."""
+    """A minimal model of etcd's revisions, transactions and leases."""
 
     def __init__(self) -> None:
         self.revision = 100
         self.records: dict[bytes, StoreEvent] = {}
 
     def commit(self, plan: Plan) -> list[StoreEvent]:
-        """One transaction: deletes, then puts. No key twice; a delete that deletes nothing has no event."""
+        """Applies one write's deletes and then its puts as one transaction, and returns the events.
+
+        No key may occur twice. Deleting a missing key produces no event.
+        """
         keys = [*plan.deletes, *(key for key, _, _ in plan.puts)]
         assert len(set(keys)) == len(keys), f"a key twice in one transaction: {keys}"
         assert keys, "an empty plan has no transaction"
@@ -36,7 +39,7 @@ class Store:
         return events
 
     def load(self, page: int = 3) -> Replica:
-        """A fresh replica from all keys, in key order."""
+        """Returns a new in-memory tree, loaded from all of the store's keys in key order."""
         replica = Replica()
         loader = ReplicaLoader(replica, KEYSPACE)
         records = [self.records[key] for key in sorted(self.records)]
@@ -47,9 +50,10 @@ class Store:
 
 
 class Writer:
-    """A store, an overlay and three replicas that must stay equal.
+    """A store and three in-memory trees that must stay equal, although each is updated in another way.
 
-    `replica` applies the plans, `foreign` the store's events, and `follower` the writer's notes.
+    `replica` applies the plans (the etcd operations for one ZooKeeper write) directly. `foreign` applies the store's
+    events. `follower` applies the metadata that the leader attaches to each transaction.
     """
 
     def __init__(self) -> None:
@@ -62,7 +66,7 @@ class Writer:
         self.sequence = 0
 
     def submit(self, plan: Plan) -> None:
-        """Commits the plan to the store at once. The replicas receive it later, in `apply`."""
+        """Commits one write to the store at once. The in-memory trees receive the write later, in `apply`."""
         if not plan.puts and not plan.deletes:
             assert not plan.changes
             return
@@ -73,7 +77,7 @@ class Writer:
         self.in_flight.append((plan, self.store.revision, events))
 
     def apply(self, count: int) -> None:
-        """Applies the oldest `count` plans in flight to the replicas."""
+        """Applies the `count` oldest submitted writes to the in-memory trees."""
         for _ in range(min(count, len(self.in_flight))):
             plan, revision, events = self.in_flight.pop(0)
             self.replica.apply(revision, plan.changes)
@@ -96,7 +100,7 @@ class Writer:
 
 
 def image(replica: Replica) -> dict[str, object]:
-    """Returns a comparable snapshot of the replica's client-visible state and its indexes."""
+    """Returns everything that clients can see of the tree, and the tree's indexes, as a value that can be compared."""
     replica.check_invariants()
     return {
         "zxid": replica.zxid,

@@ -1,4 +1,8 @@
-"""The watch tables against a naive reading of ZooKeeper's rules: two tables of cells, each cell a set of modes."""
+"""Compares the watch tables with a naive model of ZooKeeper's rules.
+
+The model has one table for data watches and one for child watches, with a set of watch modes for each connection and
+path.
+"""
 
 import struct
 from dataclasses import dataclass, field
@@ -40,7 +44,7 @@ class NaiveTable:
     cells: dict[tuple[str, RecordingWatcher, str], set[str]] = field(default_factory=dict)
     events: dict[RecordingWatcher, list[Event]] = field(default_factory=dict)
     listed: set[RecordingWatcher] = field(default_factory=set)
-    """Connections that have had a data watch: watch2Paths keeps their entries until they end."""
+    """The connections that have ever had a data watch. ZooKeeper's watch2Paths lists them until they close."""
 
     def add(self, table: str, watcher: RecordingWatcher, path: str, mode: str) -> None:
         if table == DATA:
@@ -105,7 +109,7 @@ registrations = st.tuples(
 actions = st.tuples(st.sampled_from(("toggle", "set")), st.sampled_from(PATHS), st.booleans())
 steps = st.lists(
     st.one_of(
-        # Many at once, so that watches meet on a path before a write takes them away.
+        # Several watches are added at once, so that they accumulate on a path before a write triggers them.
         st.tuples(st.just("register"), st.lists(registrations, min_size=1, max_size=10)),
         st.tuples(st.just("drop"), st.integers(0, 2)),
         st.tuples(st.just("remove"), st.integers(0, 2), st.integers(1, 5), st.sampled_from(PATHS)),
@@ -117,7 +121,7 @@ steps = st.lists(
 
 
 def _changes(actions: list[tuple[str, str, bool]], existing: set[str]) -> list[Change]:
-    """Converts the possible actions into the changes of one revision, and updates `existing`."""
+    """Converts actions into the tree changes of one revision, skipping impossible actions. Updates `existing`."""
     changes: list[Change] = []
     for action, path, is_joes in actions:
         parent = path[: path.rfind("/")] or "/"
@@ -174,7 +178,7 @@ def test_the_table_sends_the_same_events_as_the_naive_model(
 
 
 def _without_rebirth(changes: list[Change]) -> list[Change]:
-    """Truncates the changes before the first create of a path that the revision has already created or deleted."""
+    """Returns the changes up to the first create of a path that an earlier change has created or deleted."""
     seen: set[str] = set()
     for index, change in enumerate(changes):
         if isinstance(change, ZnodeCreated):

@@ -1,4 +1,4 @@
-"""A `FencedBackend` over a dictionary, without disk or Raft. The test decides when each command is applied."""
+"""A fake store that keeps its keys in a dictionary, without disk or Raft. The test decides when writes are applied."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ from zkbridge.backend.interface import (
 
 @final
 class MemoryBackend(FencedBackend):
-    """An in-memory store. `apply_one` applies the oldest command. With `is_automatic`, the loop applies them."""
+    """An in-memory store that queues its commands.
+
+    `apply_one` applies the oldest command. With `is_automatic`, the event loop applies the commands by itself.
+    """
 
     def __init__(self, is_automatic: bool = True) -> None:
         self.keys: Final[dict[bytes, tuple[bytes, int, int, int]]] = {}
@@ -30,10 +33,11 @@ class MemoryBackend(FencedBackend):
         self.renewed: Final[list[int]] = []
         self.tokens: Final[list[WriteToken]] = []
         self.late_barriers: list[BarrierToken] | None = None
-        """The barriers that wait for `reach_barriers`. If None, barriers are queued with the other commands."""
+        """The linearizable reads that wait for `reach_barriers`. If None, such reads are queued with the writes."""
         self.meanwhile: list[Callable[[], None]] = []
-        """Functions that interrupt the next loads, one each. The load calls its function halfway and raises
-        RevisionGone.
+        """Functions that interrupt the next loads of the tree, one function for each load.
+
+        An interrupted load calls the function halfway and then raises RevisionGone.
         """
         self._revision = 1
         self._queue: Final[deque[Callable[[], None]]] = deque()
@@ -114,19 +118,19 @@ class MemoryBackend(FencedBackend):
     # The test calls the following methods.
 
     def put(self, pair: StoreEvent) -> None:
-        """Applies a foreign put as the next revision."""
+        """Applies an etcd client's put as the next revision."""
         self._revision += 1
         assert pair.mod_revision == self._revision
         self.sink.revision_applied(self._revision, [self._put(pair.key, pair.value, pair.lease)])
 
     def delete(self, key: bytes) -> None:
-        """Applies a foreign delete as the next revision."""
+        """Applies an etcd client's delete as the next revision."""
         self._revision += 1
         del self.keys[key]
         self.sink.revision_applied(self._revision, [StoreEvent(False, key, b"", 0, self._revision, 0)])
 
     def reach_barriers(self) -> None:
-        """Completes the waiting barriers late, as in an ensemble, where writes continue while the leader is asked."""
+        """Completes the delayed linearizable reads. In an ensemble too, later writes can overtake such a read."""
         assert self.late_barriers is not None
         barriers, self.late_barriers = self.late_barriers, []
         for token in barriers:
@@ -140,11 +144,11 @@ class MemoryBackend(FencedBackend):
         return True
 
     def drop_newest(self) -> None:
-        """Discards the newest command, as a store does that cannot accept it."""
+        """Discards the most recently submitted command, as a store does when it cannot accept a command."""
         self._queue.pop()
 
     def apply_all(self) -> None:
-        """Applies all commands and reports the end of the batch."""
+        """Applies all queued commands, and then notifies the server that the batch has ended."""
         self._is_scheduled = False
         while self.apply_one():
             pass

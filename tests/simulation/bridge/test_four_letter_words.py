@@ -1,4 +1,4 @@
-"""The four-letter words of a running bridge report the same counters as those of ZooKeeper 3.9.4."""
+"""The four-letter words of a running server report the same counters as those of ZooKeeper 3.9.4."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""When the server stops reading a socket: at ZooKeeper's globalOutstandingLimit, and at per-connection limits."""
+"""Tests when the server stops reading a socket: at ZooKeeper's globalOutstandingLimit and at per-connection limits."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def test_a_connection_with_too_many_unanswered_requests_is_read_again_when_its_s
             assert not peer.transport.is_paused
             peer.send(opcodes.SYNC, SyncRequest("/").encode())
         assert peer.transport.is_paused
-        # A barrier creates no revision, so no other notification from the store follows it.
+        # A linearizable read creates no revision, so no other notification from the store follows it.
         while world.backend.apply_one():
             pass
         assert len(peer.codes()) == PENDING_REQUESTS_MAX

@@ -1,6 +1,7 @@
-"""Long work of any kind is spread over event-loop iterations, and small requests are answered in between.
+"""Tests that long work is spread over event-loop iterations, and that small requests are answered in between.
 
-Each step of long work uses up a whole slice here, so the tests count iterations and never measure time.
+The fake clock makes each step of long work use up the time allowed for one iteration. So the tests count iterations and
+never measure time.
 """
 
 import asyncio
@@ -43,8 +44,9 @@ def run_sliced(script, tmp_path):
 
 
 async def replies_by_iteration(world, peers, count):
-    """Runs the loop and the store until the peers have `count` replies. Checks that pings are answered at once
-    meanwhile.
+    """Runs the event loop and the store until the clients have `count` replies.
+
+    Also checks that pings are answered at once during that time.
     """
     other = world.open_session()
     iterations = []

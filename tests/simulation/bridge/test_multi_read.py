@@ -1,4 +1,4 @@
-"""An invalid multiRead: whether the error reply has a body depends on how much of the request ZooKeeper can parse."""
+"""Tests the error reply to an invalid multiRead. It has a body or not, depending on how much ZooKeeper can parse."""
 
 from __future__ import annotations
 

@@ -34,8 +34,9 @@ def test_a_read_waits_only_for_its_own_sessions_writes(tmp_path: Path) -> None:
 
 
 def test_a_reconnecting_client_sees_the_writes_of_its_previous_connection(tmp_path: Path) -> None:
-    """Otherwise the client would repeat the request and get two ephemerals. ZooKeeper has one queue for both
-    connections.
+    """Otherwise the client would repeat its create and get two ephemerals.
+
+    ZooKeeper has one request queue for the old and the new connection.
     """
 
     async def script(world: World) -> None:
@@ -126,7 +127,7 @@ def test_the_event_of_a_write_is_sent_before_its_reply(tmp_path: Path) -> None:
 def test_a_write_of_a_session_whose_key_is_gone_fails_and_those_behind_it_are_planned_again(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         dead, alive = world.open_session(), world.open_session()
-        # The store revokes the lease without the bridge knowing, as it does when it has lost contact with a bridge.
+        # The store revokes the lease without the server knowing, as it does when it has lost contact with a server.
         world.backend.revoke_lease(dead.session_id)
         dead.create("/a")
         child = alive.create("/a/b")
@@ -134,7 +135,7 @@ def test_a_write_of_a_session_whose_key_is_gone_fails_and_those_behind_it_are_pl
         world.backend.apply_all()
         assert dead.codes() == [] and dead.transport.is_closed
         world.backend.apply_all()
-        # /a/b was planned on /a, which was never created.
+        # The create of /a/b was validated against /a, whose own create was never applied.
         assert alive.codes() == [(child, -101), (other, OK)]
         assert "/a" not in world.bridge.replica.znodes
 
@@ -146,7 +147,8 @@ def test_an_error_that_depends_on_a_rejected_write_is_not_sent(tmp_path: Path) -
         dead, alive, other = world.open_session(), world.open_session(), world.open_session()
         world.backend.revoke_lease(dead.session_id)
         dead.create("/a")
-        # Both clients' replies depend on the plan for /a: one is an error about /a, and the other waits for that plan.
+        # Both replies depend on the pending create of /a: one is an error about /a, and the other waits for that
+        # create.
         exists = alive.create("/a")
         missing = other.set_data("/none")
         behind = other.get_data("/a")
@@ -196,7 +198,9 @@ def test_an_acl_change_of_a_node_in_flight_waits_until_its_revision_is_known(tmp
 
 
 def test_an_error_is_not_sent_early_to_a_client_that_waited_for_an_older_write(tmp_path: Path) -> None:
-    """The older write is decided before the write on which the error depends."""
+    """The error depends on a pending write. The client's own older write completes first, which must not release the
+    error.
+    """
 
     async def script(world: World) -> None:
         admin, other, dead = world.open_session(), world.open_session(), world.open_session()
@@ -239,7 +243,7 @@ def test_an_acl_change_is_not_starved_by_continuous_writes_to_its_znode(tmp_path
 
 
 def test_a_connection_whose_request_cannot_be_planned_yet_is_woken_once(tmp_path: Path) -> None:
-    """Otherwise every failed attempt to plan the request would add another wake-up."""
+    """Otherwise every failed attempt to process the waiting request would register one more wake-up call."""
 
     async def script(world: World) -> None:
         busy, admin = world.open_session(), world.open_session()
@@ -318,7 +322,7 @@ def test_a_lost_fence_is_retaken_when_the_store_is_writable_again(tmp_path: Path
         assert isinstance(committer, OrderedCommitter)
         fence_key = committer.fence_key
         value, created, modified, lease = world.backend.keys[fence_key]
-        # An etcd client has overwritten the fence, and the disk is full when the bridge tries to take it back.
+        # An etcd client has overwritten the fence key, and the disk is full when the server tries to restore the key.
         world.backend.keys[fence_key] = (value, created, modified + 1, lease)
         waiting = peer.create("/a")
         world.backend.apply_one()

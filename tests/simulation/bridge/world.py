@@ -1,4 +1,4 @@
-"""A scripted setup of one bridge without sockets or disk. The test decides when the store applies each write."""
+"""A scripted setup of one server without sockets or disk. The test decides when the store applies each write."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from zkbridge.server.standalone import StandaloneMode
 
 
 class World:
-    """A started bridge on a store that the test steps."""
+    """A running server on an in-memory store. The test decides when the store applies each write."""
 
     def __init__(self, bridge: Bridge, backend: MemoryBackend) -> None:
         self.bridge = bridge
@@ -34,9 +34,9 @@ class World:
 def run_world(
     script: Callable[[World], Awaitable[None]], tmp_path: Path, outstanding_limit: int = 1000, step_s: float = 0.0
 ) -> None:
-    """Starts a bridge, runs the script, checks the replica's and the watches' invariants.
+    """Starts a server, runs the script, and checks the invariants of the in-memory tree and of the watches.
 
-    The slicer's clock advances by `step_s` each time it is read.
+    The clock that limits long work in one event-loop iteration advances by `step_s` each time it is read.
     """
 
     async def main() -> None:

@@ -1,6 +1,7 @@
-"""An ensemble as users run it: a bridge beside each member, with ZooKeeper clients and etcd clients.
+"""Simulates a complete ensemble, in which each Raft member also serves ZooKeeper clients, as well as etcd clients.
 
-The members, links and faults are those of `scenario`. A client that loses its server tries another, as real ones do.
+The members, links and faults are those of `scenario`. A client that loses its server tries another server, as real
+clients do.
 """
 
 from __future__ import annotations
@@ -25,11 +26,11 @@ from zkbridge.keyspace.keys import Keyspace
 from zkbridge.keyspace.records import decode_znode
 
 ELECTION_MS: Final = 500
-"""The members' election timeout: ten ticks."""
+"""The Raft election timeout, which is ten ticks."""
 
 
 class BridgedMachine(MemberMachine):
-    """An ensemble machine that also runs a bridge, with the client port `port`."""
+    """A simulated machine that runs a Raft member and a ZooKeeper server, whose client port is `port`."""
 
     process_type = ServerProcess
 
@@ -59,7 +60,7 @@ class BridgedScenario(ZooKeeperScenario, Scenario):
     """One run of three or five servers, or of `members` servers if that is given."""
 
     pause_s_max = 0.3
-    """The etcd clients are slower here to save CPU time. The scenario without bridges covers them."""
+    """The longest pause between an etcd client's requests. It is long to save CPU time: the base class tests etcd."""
 
     def __init__(self, seed: int, faults_wanted: int | None = None, members: int | None = None) -> None:
         super().__init__(seed, faults_wanted, members)
@@ -101,7 +102,7 @@ class BridgedScenario(ZooKeeperScenario, Scenario):
         self._check_clients()
 
     def _write_at(self, server: BridgedMachine) -> None:
-        """Checks that the server accepts writes again. Roaming clients would move to another server and hide that."""
+        """Checks that this server accepts writes again, using a client that cannot fail over to another server."""
         world, name = self.world, server.name
         client = SimClient(world, self.network, self.history, f"client of {name}", server.port, TIMEOUT_MS)
         world.run_until(lambda: client.is_connected, SETTLE_LIMIT_S, f"{name} opens a session")
@@ -122,7 +123,7 @@ class BridgedScenario(ZooKeeperScenario, Scenario):
         self._check_trees([server.bridge() for server in self.servers])
 
     def stored_values(self) -> set[tuple[str, bytes | None]]:
-        """Returns each path with each value that it ever had, for `check_refused`."""
+        """Returns every (path, data) pair that the store has ever held, for `check_refused`."""
         prefix = Keyspace().znode_prefix
         return {
             (re.sub(r"\d{10}$", "", key.removeprefix(prefix).decode()), decode_znode(value).data)

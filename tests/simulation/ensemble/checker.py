@@ -37,7 +37,7 @@ class Operation:
 
 
 class _Observer(RevisionListener):
-    """Compares the revisions that one member applies with those of the other members."""
+    """Compares each revision that one Raft member applies with the same revision on the other members."""
 
     def __init__(self, checker: EnsembleChecker, member: Member) -> None:
         self._checker: Final = checker
@@ -75,8 +75,9 @@ def _entry_at(log: MemoryStorage, index: LogIndex) -> Entry:
 
 
 class EnsembleChecker:
-    """Collects and checks a run's operations. `history` maps each revision to its writes, as first applied by any
-    member.
+    """Collects and checks the etcd clients' operations in one run.
+
+    `history` maps each revision to its writes, as seen on the first member that applied the revision.
     """
 
     def __init__(self) -> None:
@@ -90,12 +91,12 @@ class EnsembleChecker:
         """The last checked entry of each member's log."""
 
     def observer(self, member: Member) -> RevisionListener:
-        """Returns the listener to subscribe to a member that has just started."""
+        """Returns a listener that checks the revisions of a member that has just started."""
         return _Observer(self, member)
 
     @contextmanager
     def watching(self) -> Iterator[None]:
-        """Checks every entry that any member applies within the block."""
+        """While the `with` block runs, checks every log entry that any member applies."""
         apply_entry = CommittedEntries._apply_entry
         raft_checks = self.raft_checks
 
@@ -135,12 +136,14 @@ class EnsembleChecker:
         self._check_order()
 
     def _check_writes(self) -> None:
-        """Checks that acknowledged writes are at their revision, refused ones are absent, and none is applied twice."""
+        """Checks that each acknowledged write is at its revision, no refused write is applied, and none is applied
+        twice.
+        """
         found: dict[bytes, int] = {}
         for revision in sorted(self.history):
             for key, value in self.history[revision]:
                 if key.startswith(b"/"):
-                    continue  # A bridge's key. Its clients have a history of their own.
+                    continue  # This key belongs to the ZooKeeper tree, which is checked against another history.
                 assert value not in found, f"{value!r} was written at {found[value]} and again at {revision}"
                 found[value] = revision
         latest: dict[str, tuple[int, int]] = {}

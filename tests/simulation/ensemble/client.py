@@ -47,7 +47,10 @@ class _Answer(Proposal):
 
 
 class Client:
-    """Submits operations to one machine's member without waiting. If the member dies, their outcome stays unknown."""
+    """An etcd client that submits operations to one member without waiting for the results.
+
+    If that member dies, the outcome of the pending operations stays unknown.
+    """
 
     def __init__(self, checker: EnsembleChecker, machine: MemberMachine) -> None:
         self._checker: Final = checker
@@ -69,7 +72,9 @@ class Client:
         process.member.submit(Put(key, value), self._begin(process, key, value))
 
     def swap(self, key: bytes) -> None:
-        """Puts a unique value if the key still has the value that this member currently shows."""
+        """Sends a compare-and-swap, which puts a unique value if the key still has the value seen on the client's
+        member.
+        """
         process = self._machine.process
         if process is None or process.outcome is not None:
             return

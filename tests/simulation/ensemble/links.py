@@ -32,7 +32,7 @@ class Links:
         self.repetition = 0.0
         self.lateness = 0.0
         self.disturbed_count = 0
-        """Messages that were lost, late or repeated."""
+        """The number of messages that were lost, delayed or duplicated."""
         self.streams: Final = Streams(self)
 
     def heal(self) -> None:
@@ -56,8 +56,10 @@ class Links:
         return process is None or process.loop.is_dead or process.outcome is not None
 
     def deliver(self, sender: MemberId, target: MemberId, act: Callable[[MemberProcess], None]) -> bool:
-        """Schedules `act` on the target's loop, if the target is alive by then. Returns False if the message is lost
-        now.
+        """Schedules `act` on the target's event loop, as the arrival of a message. Returns False if the message is
+        lost.
+
+        `act` is not called if the target has died before the arrival.
         """
         rng = self.world.rng
         if self.is_partitioned(sender, target) or (self.loss and rng.random() < self.loss):
@@ -89,11 +91,11 @@ class Links:
 
 
 class Streams:
-    """The byte streams between bridges. Bytes arrive in order and once, and both sides learn of a break before later
-    bytes.
+    """The simulated TCP connections between the ZooKeeper servers of an ensemble.
 
-    A partition in either direction breaks a stream, and so does the death of a process. Packet loss only delays bytes
-    here, as with TCP retransmission.
+    Bytes arrive once and in order. When a connection breaks, both sides are notified before any later bytes arrive. A
+    partition in either direction breaks a connection, and so does the death of a process. Packet loss only delays
+    bytes, as with TCP retransmission.
     """
 
     def __init__(self, links: Links) -> None:
@@ -101,8 +103,9 @@ class Streams:
         self._due_s: Final[dict[tuple[MemberId, MemberId], float]] = {}
         self._breaks: Final[dict[frozenset[MemberId], int]] = {}
         self._notified_breaks: Final[dict[tuple[MemberId, MemberId], int]] = {}
-        """The number of breaks that each side has been notified of. Bytes sent before the latest notification are lost
-        too.
+        """How many broken connections each side has been notified of.
+
+        Bytes that were sent before the latest notification are lost.
         """
 
     def send(self, sender: MemberId, target: MemberId, data: bytes) -> bool:
@@ -133,7 +136,7 @@ class Streams:
         return True
 
     def break_all(self) -> None:
-        """Breaks every stream once. New streams are available immediately."""
+        """Breaks every connection between servers once. The servers can reconnect immediately."""
         for pair in combinations(sorted(self._links.processes), 2):
             self._break(frozenset(pair))
 
@@ -142,7 +145,7 @@ class Streams:
         return links.is_down(target) or links.is_partitioned(sender, target) or links.is_partitioned(target, sender)
 
     def _break(self, pair: frozenset[MemberId]) -> None:
-        """Breaks one stream, and notifies both sides before any later bytes arrive."""
+        """Breaks the connection between two servers, and notifies both before any later bytes arrive."""
         number = self._breaks[pair] = self._breaks.get(pair, 0) + 1
         for member_id in pair:
             process = self._links.processes.get(member_id)
@@ -157,7 +160,7 @@ class Streams:
         process.member.inbox.peer_lost(other)
 
     def process_died(self, member_id: MemberId) -> None:
-        """Breaks all streams of a member whose process has died."""
+        """Breaks all connections of a server whose process has died."""
         for other in self._links.processes:
             if other != member_id:
                 self._break(frozenset((member_id, other)))
@@ -187,7 +190,7 @@ class SimPeers(PeersPort):
 
 
 class _Receipt:
-    """The receiving end of one snapshot transfer. A task writes each piece and acknowledges it."""
+    """The receiving end of one snapshot transfer. A task writes and acknowledges each piece of the snapshot."""
 
     def __init__(self, links: Links, process: MemberProcess, message: Message, notify: Callable[[int], None]) -> None:
         self._links: Final = links

@@ -1,4 +1,4 @@
-"""A machine whose member belongs to a simulated ensemble."""
+"""A simulated machine that runs one Raft member of an ensemble."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ from tests.simulation.harness.world import World
 
 
 class MemberMachine(Machine):
-    """Connects its member to the links and the checker. A joining member's `initial_members` is empty."""
+    """A machine whose Raft member uses the simulated network and reports to the checker.
+
+    `initial_members` is empty if the member joins an existing cluster.
+    """
 
     def __init__(
         self,
@@ -29,7 +32,7 @@ class MemberMachine(Machine):
         self.checker: Final = checker
         self.initial_members: Final = initial_members
         self.joined: JoinedCluster | None = None
-        """The cluster that has added this machine's member, if it is a joining member."""
+        """The cluster's id and members, if this machine's member was added to an existing cluster."""
         self.kept_entries = world.rng.choice((0, 4, 1000))
 
     def open_member(self, process: MemberProcess) -> Member:

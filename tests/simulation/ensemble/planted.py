@@ -77,7 +77,7 @@ def snapshot_without_its_last_revision() -> Iterator[None]:
 
 @contextmanager
 def undecided_write_refused() -> Iterator[None]:
-    """Answers "leader changed" for writes that an installed snapshot may contain."""
+    """Returns the definite error "leader changed" for writes that may have been applied as part of a snapshot."""
     state_replaced = Submissions.state_replaced
 
     def refusing(self: Submissions, term: Term, error: CoreError) -> None:
@@ -89,7 +89,7 @@ def undecided_write_refused() -> Iterator[None]:
 
 @contextmanager
 def fence_forgotten() -> Iterator[None]:
-    """Lets a bridge's writes take effect even after another bridge has become the writer."""
+    """Disables fencing, so that a deposed leader's writes take effect even after another server is elected."""
     submit = Submissions.submit
 
     def always(self: FencedWrites, fence: Fence) -> None:
@@ -108,7 +108,7 @@ def fence_forgotten() -> Iterator[None]:
 
 @contextmanager
 def session_expired_by_two() -> Iterator[None]:
-    """Makes the writer ignore the session touches that other bridges report, so that it expires active sessions."""
+    """Makes the leader ignore the session activity that followers report, so that active sessions expire."""
 
     def noted_only(self: EnsembleTouchReporter, member_id: int, report: SessionTouches) -> None:
         if self._is_writer:

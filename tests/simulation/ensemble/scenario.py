@@ -1,4 +1,4 @@
-"""An ensemble of members with etcd clients, under load and faults from one seed.
+"""Simulates a cluster of Raft members with etcd clients, under load and faults that one seed determines.
 
 The phases are: start, load with faults, healing, a comparison of the members' hashes, and the checks of the history.
 """
@@ -74,7 +74,7 @@ class Scenario(SeededScenario):
         ]
 
     def _new_machine(self, name: str) -> MemberMachine:
-        """Returns an empty machine for a joining member."""
+        """Returns a machine with an empty disk, for a member that will join the cluster."""
         return MemberMachine(self.world, self.links, self.checker, name, ())
 
     def _run(self) -> None:
@@ -227,7 +227,7 @@ class Scenario(SeededScenario):
             self._end(machine, "power failure", True)
 
     def _lose_power_of_a_voter(self) -> None:
-        """Kills the leader, and then fails the power of the first member that sends a vote, at that moment."""
+        """Kills the leader. The first member that then sends a vote loses power at the moment of sending."""
 
         def fail(member_id: MemberId) -> None:
             def end() -> None:

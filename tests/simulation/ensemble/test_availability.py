@@ -20,7 +20,7 @@ SEEDS = range(1, 1 + scaled(2))
 
 
 def test_a_server_whose_disk_stalls_stops_serving_reads() -> None:
-    """The server stays in contact with its leader, and serves again as soon as it has caught up."""
+    """The server stays in contact with the leader, and serves reads again as soon as it has caught up."""
 
     def stall(follower: BridgedMachine) -> None:
         follower.disk.stalled_until_s = follower.world.now_s + LONG_S
@@ -59,8 +59,9 @@ def test_a_partitioned_server_stops_serving_reads() -> None:
     ids=["the leader", "a follower", "two followers", "a follower with its leader"],
 )
 def test_a_minority_refuses_connections_and_writes_within_one_timeout(members: int, delays: dict[int, int]) -> None:
-    """`delays` maps each minority server to its extra timeouts. A follower trusts its leader, which steps down within
-    two.
+    """`delays` maps each server of the minority to the number of additional election timeouts that it may take.
+
+    A follower that is partitioned together with the leader takes longer, because the leader has to step down first.
     """
 
     def isolate(servers: list[BridgedMachine]) -> None:
@@ -88,7 +89,7 @@ def test_the_last_server_of_three_refuses_writes_within_one_timeout() -> None:
 
 
 def test_a_server_partitioned_while_another_is_dead_refuses_writes_within_three_timeouts() -> None:
-    """The server cannot distinguish this from a surviving peer that is merely busy."""
+    """This takes longer than usual, because the server cannot distinguish the partition from a busy peer."""
 
     def fault(servers: list[BridgedMachine]) -> None:
         _leader_dies(servers)
@@ -152,7 +153,7 @@ def test_an_election_refuses_no_connection(members: int) -> None:
 
 
 def test_a_server_that_was_paused_or_has_a_slow_disk_keeps_its_clients() -> None:
-    """The pause is like SIGSTOP, or like a badly overloaded machine."""
+    """The pause simulates SIGSTOP or a badly overloaded machine."""
 
     def pause(follower: BridgedMachine) -> None:
         assert follower.process is not None

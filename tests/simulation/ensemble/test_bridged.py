@@ -61,7 +61,7 @@ def test_servers_are_replaced_under_client_load() -> None:
 def test_clients_of_other_servers_notice_nothing_of_a_lost_leader(
     fault: Callable[[LostLeader], None], gap_s: float, terms: int, members: int
 ) -> None:
-    """They see only a pause during the election. Writes in flight get their normal replies, error replies included."""
+    """The clients see only a pause during the election. Writes in flight get their normal replies, including errors."""
     scenario = LostLeader(1, fault, members)
     assert scenario.run().terms >= terms, "another server leads"
     assert set(scenario.connections) == {1}, "no client had to reconnect"
@@ -80,7 +80,7 @@ def test_a_session_that_reconnects_in_time_does_not_expire_while_its_move_is_com
 
 
 def test_servers_with_the_same_session_id_prefix_never_issue_the_same_id(monkeypatch: pytest.MonkeyPatch) -> None:
-    """All member ids map to one first byte here, and all servers start together. The clients fail on a repeated id."""
+    """All servers start together and use the same first byte for session ids. A client fails on a duplicate id."""
     monkeypatch.setattr(write_path, "SERVER_ID_MAX", 0)
     scenario = BridgedScenario(1, faults_wanted=0)
     scenario.run()
@@ -109,7 +109,7 @@ def test_an_error_code_for_an_applied_write_is_caught() -> None:
 
 
 def test_a_run_leaves_nothing_in_memory() -> None:
-    """A leak would add up, because thousands of seeds run in one process."""
+    """A memory leak would add up, because one process simulates thousands of seeds."""
     scenario = BridgedScenario(1)
     scenario.run()
     world = weakref.ref(scenario.world)

@@ -1,6 +1,6 @@
-"""An etcd client changes the tree's keys while ZooKeeper clients write to the same znodes.
+"""Tests an etcd client that changes the tree's keys while ZooKeeper clients write to the same znodes.
 
-A plan that was made before such a foreign write must not take effect after it.
+A ZooKeeper write that was validated before the etcd client's change must not take effect after that change.
 """
 
 from __future__ import annotations
@@ -33,9 +33,7 @@ Removal = Callable[[bytes, int], Command]
 
 
 class ForeignWrites(BridgedScenario):
-    """In each round, clients of all servers write to an ephemeral while an etcd client deletes it through another
-    member.
-    """
+    """A scenario in which clients of all servers repeatedly write to an ephemeral while an etcd client deletes it."""
 
     def __init__(self, members: int, removal: Removal) -> None:
         super().__init__(1, faults_wanted=0, members=members)
@@ -73,8 +71,9 @@ class ForeignWrites(BridgedScenario):
         owner.stop()
 
     def _check_clients(self) -> None:
-        """Checks that each server has the tree that a restart would load. The history checkers cannot handle foreign
-        writes.
+        """Checks that each server has the tree that a restart would load.
+
+        The usual checks of the clients' history are skipped, because they do not model writes by etcd clients.
         """
         for server in self.servers:
             loaded = Replica()
@@ -102,7 +101,10 @@ def test_writes_to_a_znode_that_an_etcd_client_removes_succeed_or_find_no_node(m
 
 
 class NoOpForeignWrites(BridgedScenario):
-    """A normal run with all faults and checks, plus foreign writes that change nothing but make the writer wait."""
+    """A normal run with all faults and checks, in which an etcd client also deletes a missing key of the tree.
+
+    Such a delete changes nothing, but it delays the leader's ZooKeeper writes.
+    """
 
     def _drive_client(self, client: SimClient) -> None:
         machine = self._random_server()

@@ -1,4 +1,4 @@
-"""An entry that takes seconds to apply causes no election, and no session or lease expires because of it."""
+"""Tests that a log entry that takes seconds to apply causes no election, and makes no session or lease expire."""
 
 import asyncio
 
@@ -89,7 +89,7 @@ class LongSteps(BridgedScenario):
         leader.process.loop.call_soon(leader.member()._driver.submit, LeaseGrant(lease_id, TTL_S), None)
 
     def take_long(self, steps_s):
-        """Makes the next entry take `steps_s` to apply: one duration for each server, leader first."""
+        """Makes applying the next log entry slow. `steps_s` has the duration for each server, leader first."""
         self._long_index = self.ranked[0].member()._state.applied_index + 1
         self._next_step_s = {one.process.loop: step_s for one, step_s in zip(self.ranked, steps_s, strict=True)}
         self.grant(ABANDONED_LEASE)

@@ -1,4 +1,4 @@
-"""SIGTERM to all members at once, or to the last one alive: no member waits for a quorum that is gone."""
+"""Tests that a member stops promptly on SIGTERM when the other members are stopping too or are already dead."""
 
 import pytest
 
@@ -9,12 +9,15 @@ from tests.simulation.ensemble.variants.lost_leader import AFTER_S, LostLeader
 
 SEEDS = range(1, 1 + scaled(20, minimum=2))
 SKEW_S = 0.005
-"""The signals arrive within this time of each other."""
+"""The longest time between the SIGTERMs to different members."""
 ELECTION_S = ELECTION_MS / 1000
 
 
 class Shutdown(Scenario):
-    """Under load, sends SIGTERM to the members that `who` selects and kills the others. `took_s` is virtual time."""
+    """A scenario that sends SIGTERM to the members that `who` selects, and kills the other members, under load.
+
+    `took_s` is measured in virtual time.
+    """
 
     who = "all"
     took_s = None
@@ -50,13 +53,13 @@ class Shutdown(Scenario):
 
 
 class BridgedShutdown(Shutdown, BridgedScenario):
-    """`Shutdown` with a bridge beside each member."""
+    """`Shutdown` for members that also serve ZooKeeper clients."""
 
 
 @pytest.mark.parametrize("who", ["all", "leader", "follower"])
 @pytest.mark.parametrize("kind", [Shutdown, BridgedShutdown])
 def test_members_without_a_quorum_stop_within_an_election_timeout(kind, who):
-    """The run also checks that no acknowledged write is lost, and no refused one applied."""
+    """The run also checks that no acknowledged write is lost and that no refused write is applied."""
     for seed in SEEDS:
         scenario = kind(seed, faults_wanted=1)
         scenario.who = who
@@ -65,7 +68,7 @@ def test_members_without_a_quorum_stop_within_an_election_timeout(kind, who):
 
 
 def test_a_leader_that_stops_alone_is_not_held_up_by_the_writes_of_the_others():
-    """With slow disks some forwarded write is always in flight, so the leader must not wait until none is."""
+    """With slow disks some forwarded write is always in flight, so the leader must not wait for all writes to end."""
     has_stopped = []
 
     def stop(scenario):

@@ -46,7 +46,7 @@ class Votes:
 
     @contextmanager
     def watching(self) -> Iterator[None]:
-        """Records every vote and checks every start of a member within the block."""
+        """While the `with` block runs, records every vote and checks that each starting member remembers its votes."""
         send, begin = SimPeers.send, RawNode.__init__
 
         def watched_send(peers: SimPeers, messages: Sequence[Message]) -> None:

@@ -1,4 +1,4 @@
-"""Simulates several bridges in external mode, which all write to one in-memory etcd.
+"""Simulates several servers that store one shared tree in an external etcd, which is simulated in memory.
 
-Start with `store`. `world` and `clients` serve the scripted tests, and `scenario` runs the bridges under seeded faults.
+Start with `store`. `world` and `clients` serve the scripted tests, and `scenario` runs the servers under seeded faults.
 """

@@ -1,4 +1,4 @@
-"""Scripted clients for the tests of several bridges."""
+"""Scripted clients for the tests of several servers."""
 
 from pathlib import Path
 
@@ -19,7 +19,10 @@ WRITES = 250
 
 
 class Clients:
-    """Four clients for each bridge. `done` and `unknown` count the sets of the `COUNTED` znode by their outcome."""
+    """Four clients for each server.
+
+    `done` counts the successful setData requests on the `COUNTED` znode, and `unknown` those with an unknown outcome.
+    """
 
     def __init__(self, world: SharedWorld) -> None:
         self._world = world
@@ -85,7 +88,7 @@ class Clients:
 
 
 async def start_two_bridges(world: SharedWorld, folder: Path) -> Clients:
-    """Starts two bridges, creates the znodes that `Clients` needs, and returns the clients."""
+    """Starts two servers, creates the znodes that `Clients` needs, and returns the clients."""
     for _ in range(2):
         await world.start_bridge(folder)
     clients = Clients(world)

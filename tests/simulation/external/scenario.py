@@ -1,7 +1,7 @@
-"""Three bridges on one simulated etcd, under load and faults from one seed.
+"""Simulates three servers on one external etcd, under load and faults that one seed determines.
 
-Each bridge exchanges messages with the store at random times and in random order. A dead bridge keeps its name for a
-while, as it does until its lease expires.
+Each server exchanges messages with etcd at random times and in random order. A dead server stays registered as alive
+for a while, as it does in a real etcd until its lease expires.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ LOAD_S: Final = 4.0
 START_LIMIT_S: Final = 60.0
 STEP_S: Final = (0.0002, 0.004)
 NAME_S: Final = (0.5, 3.0)
-"""How long the other bridges still consider a dead bridge alive: minimum and maximum."""
+"""How long the other servers still consider a dead server alive: minimum and maximum."""
 
 
 class TimedBackend(StepBackend):
-    """A backend that runs its steps at random times and loses the share `loss` of its responses.
+    """A simulated connection to etcd that delivers messages at random times and loses the fraction `loss` of responses.
 
-    It never merges writes, so each write has a revision and a zxid of its own.
+    Writes are never merged into one transaction, so each write has its own revision and zxid.
     """
 
     def __init__(self, store: SharedStore, loop: SimLoop) -> None:
@@ -82,7 +82,7 @@ class TimedBackend(StepBackend):
 
 
 class ExternalProcess(BridgeProcess):
-    """A process that runs a bridge on the shared store."""
+    """A simulated process that runs a server on the shared etcd."""
 
     def __init__(self, name: str, network: SimNetwork, store: SharedStore, port: int) -> None:
         self._network = network
@@ -96,7 +96,7 @@ class ExternalProcess(BridgeProcess):
 
 
 class ExternalScenario(ZooKeeperScenario):
-    """One run in external mode. The number of faults is drawn from the seed unless `faults_wanted` is given."""
+    """One run of three servers on an external etcd. The seed sets the number of faults unless `faults_wanted` does."""
 
     def __init__(self, seed: int, faults_wanted: int | None = None) -> None:
         super().__init__(seed)
@@ -163,7 +163,7 @@ class ExternalScenario(ZooKeeperScenario):
     # --- faults ---
 
     def _replace(self, process: ExternalProcess) -> None:
-        """Starts a new process for one that has ended."""
+        """Starts a new server process in place of a process that has ended."""
         number = self._bridges.index(process)
         self._dead.append(process)
         self._bridges[number] = self._start(number)

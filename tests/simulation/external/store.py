@@ -1,6 +1,6 @@
-"""An in-memory etcd that several bridges write to. The test decides when each request, response and event is delivered.
+"""An in-memory etcd that several servers write to. The test decides when each request, response and event is delivered.
 
-This module implements etcd's transactions, watch and leases. The bridges' side uses the product's own classes.
+This module implements etcd's transactions, watch and leases. The servers' side uses the product's own classes.
 """
 
 from __future__ import annotations
@@ -33,13 +33,15 @@ class SharedStore:
         self.bridges: Final[dict[str, StepBackend]] = {}
 
     def announce_bridges(self) -> None:
-        """Sends the names of all live bridges to each of them."""
+        """Notifies every live server of the names of all live servers."""
         for backend in self.bridges.values():
             backend.notify_live_bridges(frozenset(self.bridges))
 
     def decide(self, chains: list[Chain]) -> list[int]:
-        """Applies one transaction and returns how many writes of each chain took effect. All guards see the state
-        before it.
+        """Applies one etcd transaction, and returns for each chain how many of its writes took effect.
+
+        A chain is a list of writes that stops at the first write whose compares fail. All compares see the state before
+        the transaction.
         """
         counts = [self._holding(chain) for chain in chains]
         puts: list[tuple[bytes, bytes, int]] = []
@@ -91,7 +93,7 @@ class _Reached(RevisionWaiter):
 
 
 class StepBackend(ExternalBackend):
-    """One bridge's backend on a `SharedStore`. The test drives it with `send`, `answer` and `watch`."""
+    """One server's connection to the simulated etcd. The test drives it with `send`, `answer` and `watch`."""
 
     def __init__(self, store: SharedStore, limits: Limits = LIMITS) -> None:
         self.store: Final = store
@@ -141,11 +143,11 @@ class StepBackend(ExternalBackend):
         return name
 
     def notify_live_bridges(self, live: frozenset[str]) -> None:
-        """Passes the names of the live bridges to this bridge."""
+        """Notifies this backend's server of the names of all live servers."""
         self.listener.bridges_changed(live)
 
     def die(self) -> None:
-        """Removes this bridge from the live ones, as the expiry of its lease does."""
+        """Removes this backend's server from the set of live servers, as the expiry of the server's lease would."""
         for name in [name for name, backend in self.store.bridges.items() if backend is self]:
             del self.store.bridges[name]
         self.store.announce_bridges()
@@ -166,13 +168,13 @@ class StepBackend(ExternalBackend):
     def renew_leases(self, lease_ids: Sequence[int]) -> None: ...
 
     def request_barrier(self, token: BarrierToken) -> None:
-        """Queues the barrier. As in the product, it is never reached within this call."""
+        """Queues a linearizable read. As in the product, the read never completes during this call."""
         self._barriers.append(token)
 
     # The test calls the following steps. Each returns False if it had nothing to do.
 
     def send(self) -> bool:
-        """Delivers the bridge's next transaction to the store."""
+        """Delivers the server's next transaction to the store."""
         chains = self.outbox.take()
         if chains:
             self.batch_sizes.append(sum(map(len, chains)))
@@ -181,7 +183,7 @@ class StepBackend(ExternalBackend):
         return bool(chains)
 
     def answer(self) -> bool:
-        """Delivers the oldest transaction response to the bridge."""
+        """Delivers the oldest transaction response to the server."""
         if not self._answers:
             return False
         for write in self.outbox.answered(*self._answers.popleft()):
@@ -190,7 +192,7 @@ class StepBackend(ExternalBackend):
         return True
 
     def lose_answer(self) -> bool:
-        """Loses the oldest response, so that its transaction is sent again."""
+        """Drops etcd's oldest undelivered response, so that the server sends the transaction again."""
         if not self._answers:
             return False
         chains, _, _ = self._answers.popleft()
@@ -200,7 +202,9 @@ class StepBackend(ExternalBackend):
         return True
 
     def watch(self) -> bool:
-        """Performs the watch's next step: a pending reload, or else the pending barriers, or else the next revision."""
+        """Delivers one thing to the server: a pending reload, or else the pending linearizable reads, or else a
+        revision.
+        """
         if not self.arrivals.has_history:
             self._read_state()
             return True

@@ -1,4 +1,4 @@
-"""Clients of two bridges write the same few znodes and close their sessions, while some etcd responses are lost."""
+"""Tests random writes and session closes by clients of two servers on a few znodes, while etcd responses get lost."""
 
 from pathlib import Path
 

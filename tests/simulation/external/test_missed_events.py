@@ -1,5 +1,6 @@
-"""etcd's watch loses events but keeps reporting progress: no write succeeds on the stale replica, and the bridge
-reloads.
+"""Tests an etcd watch that loses events but keeps reporting progress.
+
+No write may succeed on the basis of the stale in-memory tree, and the server must reload the tree.
 """
 
 from pathlib import Path
@@ -29,7 +30,7 @@ READ_ONLY = [ACL(1, Id("world", "anyone"))]
 
 
 class TwoBridges:
-    """`here` is a client of the bridge that misses events, `there` a client of the other bridge."""
+    """Two servers with a client each. `here` uses the server that misses events, and `there` uses the other."""
 
     def __init__(self, world):
         self.world = world
@@ -55,7 +56,7 @@ class TwoBridges:
 
 
 def run_two(tmp_path, steps, reload_count=1):
-    """Runs `steps` on two bridges and expects `reload_count` reloads. The replicas must be equal afterwards."""
+    """Runs `steps` on two servers. Checks that the tree is reloaded `reload_count` times and ends up equal on both."""
 
     async def script(world):
         for _ in range(2):
@@ -142,7 +143,11 @@ def test_a_deleted_znode_gets_no_child(tmp_path):
 
 @pytest.mark.parametrize("sees_sibling", [False, True])
 def test_a_znode_with_a_missed_child_is_not_deleted(tmp_path, sees_sibling):
-    """After the sibling's events, the mod_revision of the parent's children key is the current one."""
+    """The server has missed the creation of a child.
+
+    With `sees_sibling` the server receives later changes of the parent's children, so the mod_revision that it knows
+    for the parent's child metadata is current.
+    """
 
     def steps(two):
         two.missed(lambda: two.there.create("/p/child"))
@@ -303,7 +308,7 @@ def test_no_acknowledged_write_is_lost_whichever_events_are_missed(tmp_path: Pat
             clients.read()
         assert clients.all_answered()
         assert sum(backend.reload_count for backend in world.backends) > 0
-        # A bridge may still lack a change that no later write or event has touched.
+        # A server may still lack a change that no later write or event has touched.
         for backend in world.backends:
             backend.reload("the test compares the replicas")
         for bridge in world.bridges * 3:

@@ -1,4 +1,4 @@
-"""Under seeded faults, the clients of several bridges on an external etcd see one consistent history."""
+"""Under seeded faults, the clients of several servers on an external etcd see one consistent history."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_no_seed_violates_a_client_guarantee(chunk: int) -> None:
 
 @contextmanager
 def _guards_forgotten() -> Iterator[None]:
-    """Drops the guards of every write, so that it takes effect even if the znodes it was planned on have changed."""
+    """Removes the etcd compares from every write, so a write takes effect even if the znodes it read have changed."""
     submit = Outbox.submit
 
     def careless(self: Outbox, write: GuardedWrite) -> None:

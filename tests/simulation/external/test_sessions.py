@@ -1,4 +1,4 @@
-"""Sessions on several bridges: which bridge holds a session, and which one expires it."""
+"""Tests sessions on several servers that share an etcd: which server owns a session, and which server expires it."""
 
 from pathlib import Path
 
@@ -24,7 +24,7 @@ def password_of(bridge: Bridge, session_id: int) -> bytes:
 
 
 def pass_time(bridge: Bridge, from_ms: int, ms: int) -> None:
-    """Advances the bridge's session clock by `ms`, without any client activity."""
+    """Advances the server's session clock by `ms`, without any client activity."""
     for now_ms in range(from_ms, from_ms + ms + 1, TICK_MS // 2):
         bridge.mode.expirer.expire(now_ms)
 
@@ -137,10 +137,10 @@ def test_one_bridge_adopts_a_dead_bridges_sessions_and_grants_a_full_timeout(tmp
 
 
 def test_a_lease_outlives_the_longest_silence_that_its_session_can_survive(tmp_path: Path) -> None:
-    """The lease is renewed when the client sends something, which may be a third of the timeout before its bridge dies.
+    """The lease's TTL must cover three periods in a row.
 
-    The other bridges notice the death after 12 s. Then the session gets a full timeout, which may have grown since it
-    was opened.
+    The last renewal may be a third of the session timeout before the client's server dies. The other servers notice the
+    death after 12 s. Then the session gets a full timeout, which a reconnect may have increased.
     """
 
     async def script(world: SharedWorld) -> None:
@@ -162,7 +162,7 @@ def test_a_lease_outlives_the_longest_silence_that_its_session_can_survive(tmp_p
 
 
 def test_a_session_that_moved_to_another_bridge_is_not_expired(tmp_path: Path) -> None:
-    """The old bridge is partitioned for a full timeout, and learns of the move only when its expiry loses the race."""
+    """The old server is partitioned from etcd for a full timeout. It learns of the move only when its expiry fails."""
 
     async def script(world: SharedWorld) -> None:
         first, second = [await world.start_bridge(tmp_path) for _ in range(2)]
@@ -230,7 +230,7 @@ def test_a_client_that_closes_its_session_need_not_wait_for_the_reply(tmp_path: 
 def test_a_session_ends_though_another_client_has_just_deleted_its_ephemeral_and_the_parent(
     tmp_path: Path, is_made_again: bool
 ) -> None:
-    """The bridge that ends the session has received neither delete, so its first plan must not take effect."""
+    """The server that closes the session has not seen the two deletes yet, so its first transaction must fail."""
 
     async def script(world: SharedWorld) -> None:
         bridges = [await world.start_bridge(tmp_path) for _ in range(2)]

@@ -1,4 +1,4 @@
-"""Two bridges write to one tree, and their clients see consistent results whichever bridge wins a race."""
+"""Tests that the clients of two servers see consistent results when the servers write to one tree concurrently."""
 
 from pathlib import Path
 
@@ -66,7 +66,10 @@ def test_exactly_one_of_two_creates_of_a_znode_succeeds(tmp_path: Path, seed: in
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_sessions_writes_take_effect_in_their_order_over_lost_races(tmp_path: Path, seed: int) -> None:
-    """The writer puts each number into /a, then into /b; so /b is never ahead, though a rival touches /a."""
+    """One client sets /a and then /b to each number, so /b must never be ahead of /a.
+
+    Meanwhile a client of the other server changes the ACL of /a, which forces retries of the writes to /a.
+    """
 
     async def script(world: SharedWorld) -> None:
         peers = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
@@ -106,7 +109,7 @@ def test_a_sessions_later_write_waits_for_the_retry_of_one_that_lost_a_race(tmp_
         rival.send(opcodes.SET_ACL, SetACLRequest("/a", OPEN, -1).encode())
         assert away.send()
         writer.set_data("/a")
-        assert near.send()  # It loses the race.
+        assert near.send()  # The other server's write commits first, so this write fails.
         writer.set_data("/b")
         assert not near.send()
         assert near.answer()
@@ -130,7 +133,7 @@ def test_no_write_of_a_session_follows_one_with_an_unknown_outcome(tmp_path: Pat
         rival.send(opcodes.SET_ACL, SetACLRequest("/config", OPEN, -1).encode())
         assert away.send()
         writer.set_data("/config", b"new")
-        assert near.send()  # It loses the race, but the response is lost.
+        assert near.send()  # This write fails on a conflict, but etcd's response is lost.
         writer.set_data("/ready", b"yes")
         assert near.lose_answer()
         world.settle()
@@ -178,7 +181,7 @@ def test_concurrent_unrelated_writes_share_a_revision_and_siblings_never_do(tmp_
 
 
 def test_an_error_is_confirmed_by_the_store_before_it_is_sent(tmp_path: Path) -> None:
-    """The other bridge has already deleted the child, but this bridge has not received the event."""
+    """The other server has already deleted the child, but the client's server has not received that event."""
 
     async def script(world: SharedWorld) -> None:
         peers = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
@@ -235,7 +238,7 @@ def test_a_failed_multi_that_read_more_than_a_transaction_compares_is_answered(t
         operations: list[tuple[int, MultiOperation]] = [
             (opcodes.CREATE, CreateRequest(f"/n{number}", b"", OPEN, 0)) for number in range(200)
         ]
-        # This bridge has not received the creation of /late yet.
+        # This server has not received the creation of /late yet.
         operations.append((opcodes.CREATE, CreateRequest("/late", b"", OPEN, 0)))
         operations.append((opcodes.DELETE, DeleteRequest("/missing", -1)))
         xid = here.send(opcodes.MULTI, MultiRequest(operations).encode())
@@ -295,7 +298,7 @@ def test_a_session_with_a_thousand_ephemerals_ends_in_one_revision(tmp_path: Pat
 
 
 def test_a_revoked_lease_updates_the_pzxid_of_all_parents_though_one_is_busy(tmp_path: Path) -> None:
-    """A bridge that starts later must show the same Stats. The final check of `run_shared` compares them."""
+    """A server that starts later must show the same Stat for each parent. `run_shared` compares the trees."""
 
     async def script(world: SharedWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
@@ -359,8 +362,10 @@ def test_a_session_ends_on_a_store_with_a_low_limit_of_operations(tmp_path: Path
 
 
 def test_the_servers_own_reads_add_no_guards_to_the_next_write(tmp_path: Path) -> None:
-    """The server reads more keys than one transaction can compare: deleted parents, and containers that are already
-    reaped.
+    """The server's own cleanup reads more keys than one etcd transaction may compare.
+
+    The keys belong to parents and containers that are already deleted. They must not become compares of the next client
+    write.
     """
 
     async def script(world: SharedWorld) -> None:

@@ -1,4 +1,4 @@
-"""A scripted setup of several bridges on one store. The test starts the bridges and runs their steps."""
+"""A scripted setup of several servers on one store. The test starts the servers and runs their steps."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from zkbridge.server.external.mode import ExternalMode
 
 
 class SharedWorld:
-    """Several bridges on one `SharedStore`. The seed decides the order of their steps."""
+    """Several servers on one `SharedStore`. The seed decides the order of their steps."""
 
     def __init__(self, seed: int) -> None:
         self.random: Final = Random(seed)
@@ -37,13 +37,13 @@ class SharedWorld:
         return bridge
 
     def step(self) -> bool:
-        """Runs one randomly chosen step of one backend. Returns False if no backend has anything to do."""
+        """Delivers one randomly chosen message between a server and etcd. Returns False if there is none to deliver."""
         steps = [step for backend in self.backends for step in (backend.send, backend.answer, backend.watch)]
         self.random.shuffle(steps)
         return any(step() for step in steps)
 
     def settle(self) -> None:
-        """Runs steps until all transactions, responses and events are delivered."""
+        """Delivers messages between the servers and etcd until no transaction, response or event is in flight."""
         while self.step():
             pass
 
@@ -56,7 +56,7 @@ class SharedWorld:
         return peer
 
     def check(self) -> None:
-        """Checks that every replica's invariants hold and that all replicas are equal."""
+        """Checks the invariants of every server's in-memory tree, and that all these trees are equal."""
         for bridge in self.bridges:
             bridge.replica.check_invariants()
             assert bridge.committer.in_flight_count == 0
@@ -68,7 +68,7 @@ class SharedWorld:
 
 
 def run_shared(script: Callable[[SharedWorld], Awaitable[None]], seed: int = 0) -> None:
-    """Runs the script, delivers everything that is still in flight, and checks the replicas."""
+    """Runs the script, delivers all messages that are still in flight, and checks the servers' in-memory trees."""
 
     async def main() -> None:
         world = SharedWorld(seed)

@@ -41,7 +41,7 @@ class _File:
         self.synced = b""
         self.in_flight: tuple[bytes, int] | None = None
         self.lost: Final[set[int]] = set()
-        """The offsets of the sectors that are clean in the page cache and differ from the disk."""
+        """The offsets of the sectors that a failed sync has marked clean in the page cache without writing them."""
 
     def write(self, data: bytes, offset: int) -> None:
         _put(self.data, data, offset)
@@ -85,15 +85,16 @@ class SimDisk:
         self.is_full = False
         self.is_failing = False
         self.has_lost_engine_pages = False
-        """True if a write-back of the engine's pages has failed and the affected commits are still in use."""
+        """True if the kernel failed to write the storage engine's pages, and the engine still relies on those pages."""
         self.is_engine_corrupt = False
-        """True if the engine's synced state includes commits whose pages were never written."""
+        """True if the storage engine has recorded commits as synced although their pages never reached the disk."""
         self.refused_count = 0
         self.delayed_count = 0
 
     def delay(self) -> None:
-        """Delays the calling thread by one operation's latency. The event loop is not delayed, as it does no disk I/O
-        while it serves.
+        """Delays the calling thread by the latency of one disk operation.
+
+        A call from the event loop is not delayed, because a serving event loop does no disk I/O.
         """
         threads = current_threads()
         if threads is not None:
@@ -120,7 +121,7 @@ class SimDisk:
         self.has_lost_engine_pages = True
 
     def open_engine(self) -> None:
-        """Rolls the engine back to its last synced state, as `LmdbEngine` does when a new process opens it."""
+        """Rolls the storage engine back to its last synced state, as `LmdbEngine` does when a new process opens it."""
         self.engine.crash()
         self.has_lost_engine_pages = False
 
@@ -170,7 +171,7 @@ def _put(target: bytearray, data: bytes, offset: int) -> None:
 
 
 class SimFileOps(FileOps):
-    """One process's file operations on a `SimDisk`. They fail once `is_dead` is set."""
+    """The file operations of one process on a `SimDisk`. Every operation fails once `is_dead` is set."""
 
     def __init__(self, disk: SimDisk) -> None:
         self._disk: Final = disk
@@ -312,7 +313,7 @@ class SimFileOps(FileOps):
 
 
 class _SimIncoming(IncomingEngine):
-    """An engine that is being filled from a snapshot. Each operation has the disk's latency."""
+    """A storage engine that is being filled from a received snapshot. Each operation has the disk's latency."""
 
     def __init__(self, disk: SimDisk, engine: SimEngine) -> None:
         self._disk: Final = disk
@@ -339,10 +340,10 @@ class _SimIncoming(IncomingEngine):
 
 
 class SimEngine(Engine):
-    """The machine's storage engine as one process has opened it. Its sync has the disk's latency."""
+    """One process's handle on the machine's storage engine. A sync has the disk's latency."""
 
     def __init__(self, disk: SimDisk, predecessor: SimEngine | None = None) -> None:
-        """Opens the disk's engine or, if `predecessor` is given, the engine that is to replace `predecessor`."""
+        """Opens the disk's storage engine. With `predecessor`, opens the new engine that will replace `predecessor`."""
         self._disk: Final = disk
         self._predecessor: Final = predecessor
         if predecessor is None:
@@ -353,7 +354,7 @@ class SimEngine(Engine):
 
     @property
     def is_dead(self) -> bool:
-        """True once the process has died. From then on its operations do not reach the disk."""
+        """True once the process has died. After that, no operation of this engine reaches the disk."""
         return self._is_dead if self._predecessor is None else self._predecessor.is_dead
 
     @is_dead.setter

@@ -15,9 +15,9 @@ from tests.simulation.harness.world import World
 
 @contextmanager
 def simulated_system(world: World) -> Iterator[None]:
-    """Replaces the product's clocks, threads and randomness with the world's, within the block.
+    """Replaces the product's clocks, threads and randomness with simulated ones while the `with` block runs.
 
-    The running event loop identifies the calling process. `patch` raises if one of the names no longer exists.
+    The running event loop identifies the calling process. `patch` raises if a patched name no longer exists.
     """
 
     def now_s() -> float:

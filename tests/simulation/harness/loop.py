@@ -1,7 +1,7 @@
 """The asyncio event loop of one simulated process.
 
-Each callback is one event of the world, so a crash or a pause can come between any two callbacks. Timers use virtual
-time.
+Each callback is a separate event of the simulation, so a crash or a pause can come between any two callbacks. Timers
+use virtual time.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ if TYPE_CHECKING:
 CALLBACK_S: Final = (1e-6, 30e-6)
 """The virtual time that one callback takes: minimum and maximum."""
 CLOSE_TRIES: Final = 50
-"""How often `_close` retries. A coroutine awaits at most a few times while it cleans up."""
+"""How often `_close` tries to close a coroutine. A coroutine awaits at most a few times while it cleans up."""
 
 
 class _Timer(asyncio.TimerHandle):
-    """A timer that stays in the world's event queue when it is cancelled, and then does nothing when it is due."""
+    """A timer that stays in the simulation's event queue when it is cancelled, and then does nothing when it is due."""
 
     def cancel(self) -> None:
         asyncio.Handle.cancel(self)
@@ -47,7 +47,9 @@ class SimLoop(asyncio.AbstractEventLoop):
         self._is_paused = False
         self.is_dead = False
         self.wall_clock_offset_s = 0.0
-        """The difference between this process's wall clock and the world's time. A fault can change it."""
+        """The difference between this process's wall clock and the simulation's time. A fault can change the
+        difference.
+        """
 
     # --- running ---
 
@@ -200,8 +202,9 @@ def _succeed(future: asyncio.Future[Any], result: object) -> None:
 
 
 def _close(coro: object) -> None:
-    """Closes a coroutine chain from the inside out. An inner coroutine that awaits during cleanup would otherwise stay
-    open.
+    """Closes a coroutine and the coroutines that it awaits, innermost first.
+
+    In the opposite order, an inner coroutine that awaits during its cleanup would stay open.
     """
     if not isinstance(coro, CoroutineType):
         return

@@ -1,7 +1,7 @@
 """Simulated TCP connections between clients and server processes, with delays, short reads and partitions.
 
 A connection has two asyncio transports. The server's transport calls its protocol on the server's event loop. A client
-has no loop, so the world calls its protocol directly.
+has no event loop, so the simulation calls the client's protocol directly.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class SimServer:
 
 
 class SimNetwork:
-    """All ports and connections of a world."""
+    """All listening ports and TCP connections of one simulation."""
 
     def __init__(self, world: World) -> None:
         self.world: Final = world
@@ -57,7 +57,9 @@ class SimNetwork:
         return open_port
 
     def close_port(self, port: int, loop: SimLoop) -> None:
-        """Stops accepting connections on the port, if `loop` still owns it."""
+        """Stops accepting connections on the port, unless a process other than that of `loop` has opened the port
+        since.
+        """
         if port in self._ports and self._ports[port][0] is loop:
             del self._ports[port]
 
@@ -128,7 +130,7 @@ class Connection:
         self.loop: Final = loop
         self.is_open = True
         self.is_broken = False
-        """True if the connection has lost bytes, so that it never delivers later ones."""
+        """True if the connection has lost bytes. Such a connection delivers nothing more."""
         self._held: Final[list[tuple[SimTransport, bytes]]] = []
         self.server_side: Final = SimTransport(self, True, client_port)
         self.client_side: Final = SimTransport(self, False, client_port)
@@ -144,7 +146,7 @@ class Connection:
         client.connection_made(self.client_side)
 
     def hold(self, side: SimTransport, data: bytes) -> None:
-        """Keeps bytes that were sent during a partition."""
+        """Buffers bytes that were sent during a partition, until `release` is called."""
         self._held.append((side, data))
 
     def release(self) -> None:

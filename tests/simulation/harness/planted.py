@@ -1,4 +1,4 @@
-"""Plants a bug in the product and checks that a simulator catches it.
+"""Injects a deliberate bug into the product and checks that a simulator catches the bug.
 
 Each bug has a pinned seed that is known to catch it, which keeps the test quick.
 """
@@ -9,11 +9,11 @@ from typing import Final
 from unittest.mock import patch
 
 SEARCHED_SEEDS: Final = 100
-"""A change to the product changes what a seed does. If the pinned seed misses the bug, this many others are tried."""
+"""How many other seeds are tried if the pinned seed misses the bug, as it may after any change to the product."""
 
 
 class StalePatch(Exception):
-    """A planted bug no longer fits the code that it patches."""
+    """Raised if a deliberately injected bug no longer fits the code that it patches."""
 
 
 @contextmanager

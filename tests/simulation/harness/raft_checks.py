@@ -73,8 +73,10 @@ class RaftChecks:
         self._leader_logs.pop(member_id, None)
 
     def entry_written(self, entry: Entry, previous_term: Term) -> None:
-        """Checks log matching: an index and a term always have the same entry and predecessor, so by induction the same
-        log.
+        """Checks Raft's log matching property for a written entry.
+
+        Entries with the same index and term must have the same content and the same previous term. By induction, the
+        logs are then equal up to that index.
         """
         key = (entry.index, entry.term)
         value = (previous_term, entry.kind, entry.data)
@@ -93,7 +95,7 @@ class RaftChecks:
             self.state_machine_safety.check(index == entry.index, f"{entry.data!r} is at {index} and {entry.index}")
 
     def snapshot_installed(self, member_id: MemberId, values: list[bytes], expected: list[bytes]) -> None:
-        """Checks that a snapshot's state equals the result of the entries that it replaces."""
+        """Checks that an installed snapshot has the state that the log entries up to its index produce."""
         self.state_machine_safety.check(values == expected, f"a snapshot at {member_id}: {values} != {expected}")
 
     def read_answered(self, revision: int, floor: int) -> None:

@@ -1,4 +1,4 @@
-"""The base class of all seeded scenarios: runs one seed, and adds the trace to a failure."""
+"""The base class of all seeded scenarios. It runs one seed, and attaches the event trace to any failure."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class SeededScenario:
         self._faults: Final[list[Callable[[], None]]] = []
         """The faults to draw from. A fault that is listed twice is twice as likely."""
         self._faults_wanted = 0
-        """The number of faults to inject. The summary lists only those that had an effect."""
+        """The number of faults to inject. The run's summary lists only the faults that had an effect."""
         self._is_loading = False
 
     def run(self) -> Summary:
@@ -61,11 +61,11 @@ class SeededScenario:
         raise NotImplementedError
 
     def _counts(self) -> dict[str, int]:
-        """Returns the summary's `writes` and, for an ensemble, its `snapshots` and `terms`."""
+        """Returns the statistics for the run's summary: `writes` and, for an ensemble, `snapshots` and `terms`."""
         raise NotImplementedError
 
     def _in_flight(self) -> int:
-        """Returns the number of requests that a fault would hit now."""
+        """Returns the number of client requests that are in flight."""
         return 0
 
     def _run_with_faults(self, duration_s: float) -> None:
@@ -81,7 +81,7 @@ class SeededScenario:
 
 @contextmanager
 def _quiet() -> Iterator[None]:
-    """Turns off the product's log within the block. It would only repeat the trace."""
+    """Turns off the product's logging while the `with` block runs. The log would only repeat the simulation's trace."""
     before = structlog.get_config()
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
     try:

@@ -1,4 +1,4 @@
-"""The product under simulation: processes that run a member, a bridge or both, and the machines that they run on."""
+"""Simulated machines and processes that run the product: a Raft member, a ZooKeeper server, or both."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ class Process:
 
 
 class MemberProcess(Process):
-    """A process that runs a member on its machine's disk."""
+    """A simulated process that runs a Raft member on its machine's disk."""
 
     def __init__(self, machine: Machine, name: str) -> None:
         self.machine: Final = machine
@@ -97,7 +97,7 @@ class MemberProcess(Process):
 
 
 class BridgeProcess(Process):
-    """A process that serves ZooKeeper clients. A subclass calls `_open_bridge` with its mode."""
+    """A simulated process that serves ZooKeeper clients. A subclass chooses the store and calls `_open_bridge`."""
 
     def _open_bridge(self, network: SimNetwork, mode: Mode) -> None:
         self._network = network
@@ -123,7 +123,10 @@ class BridgeProcess(Process):
 
 
 class ServerProcess(BridgeProcess, MemberProcess):
-    """A process that runs a bridge on an embedded member. Its machine must have a `network` and a bridge `config`."""
+    """A simulated process that serves ZooKeeper clients from its own Raft member.
+
+    The process's machine must have a `network` and a server `config`.
+    """
 
     def _open(self) -> None:
         super()._open()
@@ -134,7 +137,10 @@ class ServerProcess(BridgeProcess, MemberProcess):
 
 
 class Machine:
-    """A disk, a wall clock and at most one running process. The member's intervals are drawn from the seed."""
+    """A simulated machine: a disk, a wall clock and at most one running process.
+
+    The seed determines the intervals in the configuration of the machine's Raft member.
+    """
 
     process_type: type[MemberProcess] = MemberProcess
 
@@ -158,7 +164,10 @@ class Machine:
         self.world.trace(f"{self.name} starts")
 
     def open_member(self, process: MemberProcess, *connect: Callable[[Member], PeersPort], **settings: Any) -> Member:
-        """Opens the member of a starting process. An ensemble adds `connect` and more `MemberConfig` fields."""
+        """Opens the Raft member of a starting process. In an ensemble, `connect` creates the transport to the peers.
+
+        `settings` are additional fields of `MemberConfig`.
+        """
         config = MemberConfig(
             DATA_DIR,
             tick_ms=MEMBER_TICK_MS,
@@ -171,7 +180,7 @@ class Machine:
         return Member.open(config, process.file_ops, process.engine, random.Random(self.world.rng.random()), *connect)
 
     def end(self, is_power_lost: bool = False) -> None:
-        """Kills the process, or removes one that has exited. A power failure also loses the unsynced data."""
+        """Kills the machine's process, or removes it if it has exited. A power failure also loses the unsynced data."""
         self._kill_process()
         if is_power_lost:
             self.disk.lose_power()
@@ -189,11 +198,11 @@ class Machine:
         return self.process
 
     def member(self) -> Member:
-        """Returns the current process's member."""
+        """Returns the Raft member of the running process."""
         return self.running().member
 
     def bridge(self) -> Bridge:
-        """Returns the current process's bridge."""
+        """Returns the ZooKeeper server of the running process."""
         return self.running().bridge
 
     def dispose(self) -> None:
@@ -206,7 +215,7 @@ class Machine:
 
 
 def bridge_config(port: int, tick_ms: int, **settings: Any) -> Config:
-    """Returns the configuration of a simulated bridge. `settings` are additional fields."""
+    """Returns the configuration of a simulated server. `settings` are additional fields."""
     return Config(
         DATA_DIR,
         client_port=port,
@@ -227,6 +236,6 @@ def tree_of(bridge: Bridge) -> dict[str, tuple[bytes, int, int]]:
 
 
 def differences(first: Mapping[str, object], second: Mapping[str, object]) -> dict[str, tuple[object, object]]:
-    """Returns both values of each path at which two trees differ."""
+    """Maps each path at which the two trees differ to its value in the first tree and its value in the second."""
     paths = sorted(first.keys() | second.keys())
     return {path: (first.get(path), second.get(path)) for path in paths if first.get(path) != second.get(path)}

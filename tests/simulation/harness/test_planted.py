@@ -1,4 +1,4 @@
-"""A planted bug counts as caught only if the bug itself makes the run fail."""
+"""Tests that a deliberately injected bug counts as caught only if the bug itself makes the run fail."""
 
 from contextlib import nullcontext
 from functools import partial
@@ -14,7 +14,7 @@ class Product:
 
 
 def run(seed):
-    """Reports a crash as a failed check, as the simulators do."""
+    """Imitates a simulator's run, which reports a crash as a failed check."""
     try:
         result = Product().double(seed)
     except Exception as error:

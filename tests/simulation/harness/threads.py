@@ -22,7 +22,7 @@ _current: list[SimThreads | None] = [None]
 
 
 def current_threads() -> SimThreads | None:
-    """Returns the threads of the process whose thread is running, or None if no simulated thread is running."""
+    """Returns the thread set of the process to which the calling thread belongs, or None outside a simulated thread."""
     return _current[0]
 
 

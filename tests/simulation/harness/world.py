@@ -26,7 +26,7 @@ class World:
         self.faults: Final[list[str]] = []
         """The faults that had an effect while requests were in flight, each with its time."""
         self.in_flight: Callable[[], int] = lambda: 0
-        """Returns the number of requests in flight. The scenario sets this function."""
+        """A function that returns the number of requests in flight. The scenario sets it."""
         self._events: Final[list[tuple[float, int, Callable[[], None]]]] = []
         self._number = 0
         self._lines: Final[list[str]] = []
@@ -73,14 +73,17 @@ class World:
         self._lines.append(text)
 
     def fault(self, line: str, effect: int = 1) -> None:
-        """Records a fault that is about to happen. It counts only if requests are in flight and `effect` is not 0."""
+        """Records a fault that is about to happen.
+
+        The fault is counted as effective only if requests are in flight and `effect` is not 0.
+        """
         self._count_fault(line, self.in_flight(), effect)
 
     def lasting_fault(self, line: str, duration_s: float, heal: Callable[[], None], effect: Callable[[], int]) -> None:
-        """Calls `heal` after `duration_s`, and then records the fault that has just begun.
+        """Records a fault that begins now and that `heal` ends after `duration_s`.
 
-        `effect` returns a counter, such as the number of delayed disk operations. The fault counts only if that counter
-        has grown.
+        `effect` returns a counter, such as the number of delayed disk operations. The fault is counted as effective
+        only if that counter has grown by the end.
         """
         in_flight, before = self.in_flight(), effect()
 

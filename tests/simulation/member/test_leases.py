@@ -1,4 +1,4 @@
-"""Lease expiry on a member's real clock. These tests take seconds, because the shortest TTL is one second."""
+"""Tests lease expiry on the real clock. These tests take seconds, because the shortest TTL is one second."""
 
 import asyncio
 from pathlib import Path

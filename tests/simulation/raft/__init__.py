@@ -1,5 +1,6 @@
-"""Simulates a cluster of the product's Raft drivers in discrete steps, without an event loop or threads.
+"""Simulates a Raft cluster in discrete steps, without an event loop or threads.
 
-Start with `cluster`. `member`, `disk` and `network` implement the driver's ports, and `chaos` adds random requests and
-faults. This disk and this network count steps, not virtual time, so they are separate from the harness's.
+Each member runs the product's driver, which connects Raft to the log, the network and the store. Start with `cluster`.
+`member`, `disk` and `network` implement the interfaces that the driver calls, and `chaos` adds random requests and
+faults. This disk and this network count steps instead of virtual time, so they are separate from those in `harness`.
 """

@@ -1,4 +1,4 @@
-"""A cluster of the product's drivers on simulated disks and a simulated network, driven step by step from one seed."""
+"""A cluster of the product's Raft members on simulated disks and a simulated network, run step by step from a seed."""
 
 from functools import partial
 from random import Random
@@ -45,8 +45,9 @@ class Answer(Proposal):
 
 
 class Cluster:
-    """Members 1 to `member_count`. The first `voter_count` form the initial configuration, and the others wait to be
-    added.
+    """A simulated Raft cluster with the members 1 to `member_count`.
+
+    The first `voter_count` members form the initial configuration, and the others wait to be added.
     """
 
     def __init__(
@@ -67,16 +68,16 @@ class Cluster:
         self.tick_probability = 1.0
         self.acknowledged: list[bytes] = []
         self.refused: dict[bytes, CoreError] = {}
-        """The puts whose error means that they were not applied."""
+        """The puts that failed with an error that guarantees that the put was not applied."""
         self.reads_answered = 0
         self.copies: dict[bytes, list[list[tuple[bytes, bytes]]]] = {}
-        """The states that snapshot messages refer to, by name."""
+        """The contents of the snapshots, by the name that a snapshot message carries."""
         self._pre_vote = pre_vote
         self._check_quorum = check_quorum
         self._inflight_max = inflight_max
         self._value = 0
         self._history: dict[int, bytes] = {}
-        """The key that each revision put, as first applied by any member."""
+        """The key that was put at each revision, as seen on the first member that applied the revision."""
         self._reports: list[tuple[int, MemberId, MemberId, bool, bool]] = []
         ids = tuple(MemberId(i) for i in range(1, member_count + 1))
         conf_state = ConfState(ids[: member_count if voter_count is None else voter_count])
@@ -115,8 +116,9 @@ class Cluster:
     # --- time ---
 
     def step(self, count: int = 1) -> None:
-        """Advances time by `count` steps. Each step ticks the members, delivers messages, completes disk writes and
-        checks.
+        """Advances the time by `count` steps.
+
+        Each step ticks the members, delivers messages, completes disk writes, and checks the invariants.
         """
         for _ in range(count):
             self.now += 1
@@ -176,7 +178,7 @@ class Cluster:
     # --- clients ---
 
     def propose(self, member_id: int, value: bytes | None = None) -> Answer:
-        """Puts a unique value at a member."""
+        """Submits a put of a unique value to the given member."""
         if value is None:
             self._value += 1
             value = b"v%d" % self._value
@@ -199,7 +201,7 @@ class Cluster:
         return answer
 
     def settle(self, steps_max: int = 1500) -> None:
-        """Heals everything and runs until all members of the configuration have applied one and the same log."""
+        """Heals all faults, and runs until all members of the configuration have applied the same log."""
         self.network.heal()
         self.disk_delay_max = 0
         self.tick_probability = 1.0

@@ -1,4 +1,4 @@
-"""A member's disk in the Raft simulator: the driver's log, the engine, and what survives a crash."""
+"""A member's disk in the Raft simulator. It holds the Raft log and the storage engine, and simulates crashes."""
 
 from collections import deque
 from collections.abc import Sequence
@@ -15,7 +15,7 @@ from tests.simulation.harness.raft_checks import RaftChecks
 
 
 class Write:
-    """A write that is not durable yet. `replacing` is a snapshot that replaces the log."""
+    """A log write that is not durable yet. If `replacing` is set, the write replaces the log with that snapshot."""
 
     def __init__(
         self,
@@ -34,8 +34,9 @@ class Write:
 
 
 class Disk(LogPort):
-    """A log whose writes become durable in order, each up to `delay_max` steps late. `log` is the process's in-memory
-    copy.
+    """A simulated Raft log whose writes become durable in order, each after at most `delay_max` steps.
+
+    `log` is the copy of the log in the process's memory.
     """
 
     def __init__(self, conf_state: ConfState, rng: Random, checkers: RaftChecks) -> None:
@@ -77,7 +78,7 @@ class Disk(LogPort):
         return self._base.index + len(self._entries)
 
     def complete_due(self) -> int:
-        """Makes the oldest pending write durable if it is due. Returns its token, or 0."""
+        """Makes the oldest pending write durable if its delay has passed. Returns the write's id, or else 0."""
         if not self._pending or self._pending[0].due > self.now:
             return 0
         return self._complete()
@@ -108,8 +109,9 @@ class Disk(LogPort):
             del self._entries[:count]
 
     def crash(self) -> None:
-        """Keeps a random prefix of the pending writes, and perhaps some entries of the next write without its hard
-        state.
+        """Simulates a crash, which only a random prefix of the pending writes survives.
+
+        Some entries of the next write may survive too, without that write's HardState.
         """
         rng = self._rng
         for _ in range(rng.randint(0, len(self._pending))):
@@ -121,7 +123,7 @@ class Disk(LogPort):
         self.engine.crash()
 
     def load(self) -> MemoryStorage:
-        """Returns the log as a restarted member finds it, and selects the matching engine."""
+        """Returns the log as a restarted member finds it. Completes an interrupted snapshot installation."""
         successor = self.engine.successor
         if successor is not None and read_applied_index(self.engine) < self._base.index:
             # The log records that a snapshot replaces the engine, and the crash came before the replacement.

@@ -1,4 +1,4 @@
-"""One member of the Raft simulator: the product's driver with simulated ports, run step by step."""
+"""One member of the Raft simulator: the product's Raft code with a simulated disk, network and clock."""
 
 from __future__ import annotations
 
@@ -29,14 +29,14 @@ if TYPE_CHECKING:
 
 CONFIG: Final = MemberConfig(Path("/nowhere/simulated"), tick_ms=500)
 COMPACT_EVERY: Final = 25
-"""Applied entries between two checkpoints."""
+"""The number of entries that a member applies between two compactions of its log."""
 KEEP: Final = 6
-"""The entries that stay in memory below a checkpoint. They are few, so that slow members need snapshots."""
+"""The number of applied entries that a log compaction keeps. It is small, so that slow members need snapshots."""
 ITERATIONS_MAX: Final = 200
 
 
 class Observer(RevisionListener):
-    """Reports the revisions that one member applies to the cluster."""
+    """Passes each revision that one member applies to the `Cluster`, which compares the members."""
 
     def __init__(self, cluster: Cluster, member_id: MemberId) -> None:
         self._cluster: Final = cluster
@@ -59,7 +59,10 @@ class Observer(RevisionListener):
 
 
 class Member(PeersPort, Host, Clock):
-    """A member's disk and, between `start` and `crash`, its driver. Also implements the driver's ports."""
+    """A simulated Raft member. Its disk always exists, and its `Driver` exists between `start` and `crash`.
+
+    The class also serves as the driver's network, host and clock.
+    """
 
     def __init__(self, cluster: Cluster, member_id: MemberId, disk: Disk) -> None:
         self._cluster: Final = cluster
@@ -74,7 +77,7 @@ class Member(PeersPort, Host, Clock):
         self._checkpoint_index = LogIndex(0)
 
     def start(self, settings: partial[RaftConfig], rng: Random) -> None:
-        """Starts the driver from the disk's content. `settings` lacks the applied index, which is on the disk."""
+        """Starts the member from its disk. `settings` lacks the applied index, which is read from the disk."""
         assert self.driver is None
         log = self.disk.load()
         state = AppliedState(self.disk.engine, log)
@@ -91,12 +94,12 @@ class Member(PeersPort, Host, Clock):
         self.driver.start()
 
     def crash(self) -> None:
-        """Discards the driver. Only the disk survives, with some of the writes that were in flight."""
+        """Discards the member's in-memory state. Only the disk survives, with some of the writes in flight."""
         self.driver = None
         self.disk.crash()
 
     def running(self) -> Driver:
-        """Returns the driver of a member that must be running."""
+        """Returns the member's `Driver`. The member must be running."""
         assert self.driver is not None
         return self.driver
 
@@ -107,7 +110,9 @@ class Member(PeersPort, Host, Clock):
             driver.step(message)
 
     def run_pending(self) -> None:
-        """Runs all work that the driver has scheduled, and reports the disk writes that are durable by now."""
+        """Runs all work that the member has scheduled, and notifies the member of the disk writes that are durable by
+        now.
+        """
         driver = self.running()
         driver.process_ready()
         for _ in range(ITERATIONS_MAX):
@@ -150,7 +155,7 @@ class Member(PeersPort, Host, Clock):
     # --- snapshots ---
 
     def with_state_copy(self, message: Message) -> Message:
-        """Returns the snapshot message as it is sent, naming a copy of the member's current state."""
+        """Copies the member's current state, and returns the snapshot message with the name of that copy."""
         driver = self.running()
         state = driver.state
         assert state.commit()

@@ -17,13 +17,15 @@ from tests.simulation.raft.chaos import Chaos, UnstableLeaders
 from tests.simulation.raft.cluster import Cluster
 
 REGRESSION_SEEDS = (1033, 1185, 2368)
-"""Regression seeds. The first two left a cluster without a leader for good after the leader's own removal. In the
-third, a candidate won an election although a membership change had removed it meanwhile.
+"""Seeds that once exposed a bug.
+
+With the first two, a cluster never elected a leader again after the leader had removed itself. With the third, a
+candidate won an election although a membership change had removed the candidate meanwhile.
 """
 SEEDS = (*range(1, 1 + scaled(12)), *REGRESSION_SEEDS)
 STEPS = 2000
 UNSTABLE_SEEDS = (5, 6, 8, 11)
-"""The first of these seeds catches the planted bug."""
+"""The seeds for `UnstableLeaders`. The first seed catches the injected bug that commits entries of old terms."""
 UNSTABLE_STEPS = 1500
 CLUSTERS = ("three members", "five members", "changing members")
 
@@ -43,7 +45,7 @@ def run(kind: str, seed: int) -> Chaos:
 
 
 def check_property(kind: str, name: str, check_count_min: int) -> None:
-    """Checks that the named property held in all runs, and was checked often enough."""
+    """Checks that the named safety property held in all runs, and was evaluated at least `check_count_min` times."""
     check_count = 0
     for seed in SEEDS:
         safety: SafetyProperty = getattr(run(kind, seed).cluster.checkers, name)
@@ -90,7 +92,7 @@ def test_a_read_sees_all_that_was_committed_before_it_was_asked(kind: str) -> No
 
 @pytest.mark.parametrize("kind", CLUSTERS)
 def test_what_was_acknowledged_survives_crashes_and_the_cluster_recovers(kind: str) -> None:
-    """Liveness after the faults, and durability. `run` itself lets the cluster settle and checks for lost values."""
+    """Covers durability, and liveness after the faults end. `run` heals the cluster and checks for lost values."""
     runs = [run(kind, seed) for seed in SEEDS]
     assert sum(len(chaos.cluster.acknowledged) for chaos in runs) > 100 * len(runs)
     assert sum(chaos.crash_count for chaos in runs) > 2 * len(runs)

@@ -25,7 +25,7 @@ def isolate(cluster: Cluster, *numbers: int) -> None:
 
 
 def test_a_member_that_returns_from_a_partition_does_not_disturb_the_leader() -> None:
-    """Pre-vote, Raft thesis §9.6: its term did not grow while it was alone."""
+    """With pre-vote, the member's term does not grow during the partition. Source: Raft thesis §9.6."""
     cluster = Cluster(1, 3)
     leader = cluster.run_until_leader()
     term = leader.term
@@ -41,7 +41,7 @@ def test_a_member_that_returns_from_a_partition_does_not_disturb_the_leader() ->
 
 
 def test_without_pre_vote_the_same_member_does_disturb() -> None:
-    """Shows that the test above can fail."""
+    """Shows that the preceding test of pre-vote would fail without pre-vote."""
     cluster = Cluster(1, 3, pre_vote=False, check_quorum=False)
     leader = cluster.run_until_leader()
     term = leader.term
@@ -56,7 +56,7 @@ def test_without_pre_vote_the_same_member_does_disturb() -> None:
 
 
 def test_a_leader_without_a_quorum_steps_down_and_takes_no_more_proposals() -> None:
-    """Check-quorum, Raft thesis §6.2."""
+    """Tests Raft's check-quorum extension. Source: Raft thesis §6.2."""
     cluster = Cluster(2, 5)
     leader = cluster.run_until_leader()
     isolate(cluster, leader.member_id)
@@ -69,7 +69,7 @@ def test_a_leader_without_a_quorum_steps_down_and_takes_no_more_proposals() -> N
 
 
 def test_a_leader_with_only_a_learner_left_steps_down() -> None:
-    """A learner is no part of a quorum."""
+    """A learner does not count towards a quorum."""
     cluster = Cluster(3, 4, voter_count=3)
     leader = cluster.run_until_leader()
     change = ConfChangeV2((ConfChange(CHANGE_ADD_LEARNER, MemberId(4)),))
@@ -84,8 +84,9 @@ def test_a_leader_with_only_a_learner_left_steps_down() -> None:
 
 
 def test_a_deposed_leader_answers_no_read() -> None:
-    """ReadIndex needs a quorum after the read arrives. The old leader has none, although it still considers itself
-    leader.
+    """ReadIndex needs a quorum's confirmation after the read arrives.
+
+    The old leader cannot get that confirmation, although it still considers itself the leader.
     """
     cluster = Cluster(4, 3, check_quorum=False)
     old = cluster.run_until_leader()
@@ -122,7 +123,7 @@ def test_followers_serve_linearizable_reads() -> None:
 
 
 def test_leadership_moves_to_the_chosen_member_within_a_few_steps() -> None:
-    """TimeoutNow, Raft thesis §3.10: no election timeout passes."""
+    """The leader sends TimeoutNow, so no election timeout has to pass. Source: Raft thesis §3.10."""
     cluster = Cluster(6, 5)
     leader = cluster.run_until_leader()
     cluster.settle()
@@ -138,7 +139,7 @@ def test_leadership_moves_to_the_chosen_member_within_a_few_steps() -> None:
 
 
 def test_a_follower_can_ask_for_the_transfer() -> None:
-    """The request is forwarded to the leader."""
+    """The follower forwards the request for a leadership transfer to the leader."""
     cluster = Cluster(7, 3)
     leader = cluster.run_until_leader()
     cluster.settle()
@@ -149,7 +150,7 @@ def test_a_follower_can_ask_for_the_transfer() -> None:
 
 
 def test_a_transfer_to_a_lost_member_ends_after_an_election_timeout() -> None:
-    """The leader then accepts proposals again."""
+    """After the transfer is aborted, the leader accepts proposals again."""
     cluster = Cluster(8, 3)
     leader = cluster.run_until_leader()
     target = MemberId(1 + leader.member_id % 3)
@@ -181,7 +182,7 @@ def test_a_transfer_waits_until_the_target_has_the_whole_log() -> None:
 
 
 def test_a_new_member_catches_up_as_a_learner_and_is_promoted() -> None:
-    """It starts without a configuration, and gets it with a snapshot."""
+    """The new member starts without a cluster configuration, and receives the configuration in a snapshot."""
     cluster = Cluster(10, 4, voter_count=3)
     leader = cluster.run_until_leader()
     for _ in range(10):

@@ -1,7 +1,7 @@
 """Bugs that the standalone simulator must catch. Each is a context manager that patches the product.
 
-They are the worst bugs that a store or a bridge can have. A passing run is meaningful because each of them makes a run
-fail.
+These are the worst bugs that a store or a server can have. Each of them must make a run fail, which shows that a
+passing run is meaningful.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from zkbridge.watches.table import WatchTable
 
 @contextmanager
 def answer_before_the_sync() -> Iterator[None]:
-    """Makes the log's writer thread report a group as durable before it writes the group."""
+    """Makes the WAL's writer thread report a batch of records as durable before it writes the batch."""
     persist = WalWriter._persist
 
     def hasty(self: WalWriter, group: WalGroup) -> None:
@@ -58,7 +58,7 @@ def apply_before_commit() -> Iterator[None]:
 
 @contextmanager
 def event_after_the_answer() -> Iterator[None]:
-    """Fires watches only after the replies of their revision have been queued."""
+    """Sends a write's watch events after the replies for that write, instead of before."""
     applied = RevisionFeed.writes_applied
     fire = WatchTable.fire
 
@@ -75,8 +75,9 @@ def event_after_the_answer() -> Iterator[None]:
 
 @contextmanager
 def ephemeral_left_behind() -> Iterator[None]:
-    """Makes a closing session skip its ephemerals that are in flight, and keep the lease whose revocation would delete
-    them.
+    """Makes a closing session leave behind the ephemerals that have a write in flight.
+
+    The session's lease is not revoked either, because the revocation would delete those ephemerals.
     """
     ephemerals = Overlay.ephemerals_of
 
@@ -92,7 +93,7 @@ def ephemeral_left_behind() -> Iterator[None]:
 
 @contextmanager
 def unsynced_page_trusted() -> Iterator[None]:
-    """Makes a checkpoint skip the engine's sync, so that the log is truncated beyond what the engine has on disk."""
+    """Skips the storage engine's sync before the WAL is truncated, so that a power failure can lose applied entries."""
 
     def marks_only(self: Checkpoints, meta: SnapshotMeta) -> bool:
         self._parts.snapshots.save(meta)
@@ -111,14 +112,14 @@ def cached_log_tail_trusted() -> Iterator[None]:
 
 @contextmanager
 def cached_commits_trusted() -> Iterator[None]:
-    """Makes a server that restarts without a reboot continue from the engine's last commit, even an unsynced one."""
+    """Makes a restarted server use the storage engine's last commit in the page cache, even if it was never synced."""
     with plant(SimDisk, "open_engine", lambda self: None):
         yield
 
 
 @contextmanager
 def sessions_never_expire() -> Iterator[None]:
-    """Touches every session that is due to expire, so that sessions without a client never end."""
+    """Renews every session that is due to expire, so that sessions without a client never end."""
     expired = SessionTable.expired
 
     def never(self: SessionTable, now_ms: int, delay_ms: int) -> Any:

@@ -36,13 +36,13 @@ KINDS: Final[dict[str, Callable[[int, int | None], SeededScenario]]] = {
     "servers-replaced": BridgedReplacing,
     "servers-on-etcd": ExternalScenario,
 }
-"""The scenarios by name. "members" have only etcd clients, and "servers" also have bridges and ZooKeeper clients."""
+"""The scenarios by name. "members" has only etcd clients, and "servers" also has ZooKeeper clients."""
 CHUNK: Final = 20
 
 
 @dataclass(frozen=True, slots=True)
 class Chunk:
-    """The totals of a range of seeds, up to its first failure."""
+    """The summed statistics of a range of seeds, up to the first seed that fails."""
 
     seeds: int
     faults: int

@@ -162,7 +162,7 @@ class Scenario(ZooKeeperScenario):
     # --- faults ---
 
     def _inject(self, tries_left: int = INJECTION_TRIES) -> None:
-        """Waits briefly for a request in flight that the fault can hit, and then injects the fault in any case."""
+        """Injects a fault as soon as a request is in flight, or after a short wait if no request is."""
         if tries_left and not self._in_flight():
             self.world.after(INJECTION_STEP_S, lambda: self._inject(tries_left - 1))
         else:

@@ -16,8 +16,10 @@ SEEDS = range(1, 1 + scaled(10))
 
 
 class FailedSync(Scenario):
-    """With `is_seen`, the server gets the sync error and exits. Otherwise it is killed, and then the kernel's flush
-    fails.
+    """A scenario in which a disk sync fails.
+
+    With `is_seen`, the server gets the error and exits. Otherwise the server is killed first, and the kernel's
+    background flush fails without any process noticing.
     """
 
     def __init__(self, seed: int, is_seen: bool, checkpoint_interval_s: float) -> None:

@@ -9,6 +9,6 @@ from etcdcore import slicing
 
 @pytest.fixture
 def one_step_per_slice(monkeypatch):
-    """Each reading of the slicer's clock uses up a slice, so a test counts event-loop iterations instead of time."""
+    """Makes long work yield to the event loop after every step, so that a test can count iterations instead of time."""
     readings = count()
     monkeypatch.setattr(slicing, "monotonic", lambda: next(readings) * slicing.SLICE_S * 1.01)

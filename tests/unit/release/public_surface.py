@@ -44,7 +44,7 @@ def is_ours(thing):
 
 
 def exported(module):
-    """The module's `__all__`. Without one, the names that it defines itself and that have no leading underscore."""
+    """Returns the module's `__all__`, or else the names without a leading underscore that the module itself defines."""
     if hasattr(module, "__all__"):
         return module.__all__
     defined = re.findall(r"^(?: *def |class )?([A-Za-z]\w*)[(:]", inspect.getsource(module), re.MULTILINE)
@@ -93,7 +93,8 @@ def python_lines():
             thing, qualified = getattr(module, name), f"{module.__name__}.{name}"
             if inspect.isclass(thing) and is_ours(thing):
                 yield from class_lines(qualified, thing)
-            elif inspect.isfunction(thing) and name != "zkbridge_server":  # What a fixture is depends on pytest.
+            # The type of a fixture object depends on the version of pytest.
+            elif inspect.isfunction(thing) and name != "zkbridge_server":
                 yield function_line(qualified, thing)
             else:
                 yield qualified

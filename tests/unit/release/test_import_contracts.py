@@ -29,7 +29,7 @@ def exists(name):
 
 @pytest.mark.parametrize("contract", CONTRACTS, ids=lambda contract: contract["name"])
 def test_every_module_that_a_contract_names_exists(contract):
-    """import-linter accepts a missing module if it is forbidden or is an optional layer."""
+    """import-linter does not report a missing module that a contract lists as forbidden or as an optional layer."""
     ours = [name for name in named_modules(contract) if name.partition(".")[0] in PACKAGES]
     assert ours
     assert [name for name in ours if not exists(name)] == []
@@ -46,6 +46,6 @@ def test_unused_exceptions_and_unlisted_modules_fail_the_linter(contract):
 
 
 def test_the_build_tools_import_only_the_standard_library():
-    """`make run` starts them before anything is installed. Only hatchling loads `compile_hook`."""
+    """`make run` starts the build tools before anything is installed. `compile_hook` is exempt: hatchling loads it."""
     names = [f"zkbridge.packaging.{path.stem}" for path in TOOLS.glob("[a-z]*.py") if path.stem != "compile_hook"]
     subprocess.run([sys.executable, "-S", "-E", "-c", f"import {', '.join(names)}"], cwd=ROOT, check=True)

@@ -1,4 +1,4 @@
-"""A cached wheel gets the version of a new commit without another build."""
+"""Tests that a cached wheel is relabelled with the version of a new commit without being rebuilt."""
 
 import base64
 import csv

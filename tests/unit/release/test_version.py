@@ -1,4 +1,4 @@
-"""Every commit gets a higher version than its ancestors, in every kind of tree that a user builds from."""
+"""Tests that every commit gets a higher version than its ancestors, in every kind of checkout or source archive."""
 
 import os
 import shutil
@@ -162,7 +162,7 @@ def test_the_variable_sets_the_version_and_must_hold_one(repository, monkeypatch
 
 
 def test_both_packages_declare_the_latest_release():
-    """A shallow clone has no tags, so it knows the release only from these lines."""
+    """A shallow clone has no tags, so a build from it can learn the latest release only from these declarations."""
     bridge, core = (declared_release(Path(ROOT, name, "__init__.py").read_text()) for name in ("zkbridge", "etcdcore"))
     assert bridge == core != ()
     assert bridge >= tagged_release(ROOT)

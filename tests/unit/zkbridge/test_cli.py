@@ -1,4 +1,4 @@
-"""The command line up to the point where a server would start."""
+"""Tests the command line up to the point where a server would start."""
 
 import subprocess
 import sys

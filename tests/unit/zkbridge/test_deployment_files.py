@@ -1,4 +1,4 @@
-"""The files in docker/ for whole machines name settings and pages that there are."""
+"""Tests that the deployment files in docker/ refer only to settings and HTTP paths that exist."""
 
 import re
 from pathlib import Path
@@ -37,7 +37,11 @@ def test_the_manifests_probe_the_pages_for_probes_and_set_what_can_be_set(name: 
 
 
 def test_each_deployment_file_gives_a_server_enough_time_to_stop() -> None:
-    """It answers what is in flight, hands over the lead, decides what it has taken, and closes two ports."""
+    """The grace period in each deployment file must cover the longest shutdown.
+
+    A stopping server answers the requests in flight, transfers the leadership, finishes its accepted writes, and closes
+    two ports.
+    """
     election_s = ELECTION_TIMEOUT.default / 1000
     longest_s = DRAIN_TIMEOUT_S + election_s + STOP_DRAIN_S + 2 * STOP_S
     for path in SERVERS:

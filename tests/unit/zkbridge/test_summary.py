@@ -71,7 +71,7 @@ def test_quantiles_are_interpolated_as_in_zookeepers_histogram() -> None:
 
 
 def test_runs_of_equal_values_are_kept_as_the_values_themselves() -> None:
-    """The ring of runs wraps around more than once."""
+    """The values are added in runs of equal values, and the ring buffer of recent runs wraps around more than once."""
     summary = Summary(4)
     observed: list[int] = []
     for value, length in ((1, 3), (2, 1), (3, 9), (4, 1), (5, 1), (6, 1), (7, 2), (8, 1)):

@@ -1,4 +1,4 @@
-"""Tests the fixture that other projects use. It wraps a real server, so these tests start one."""
+"""Tests the pytest fixture that zkbridge offers to other projects. The fixture starts a real server."""
 
 import os
 import subprocess
@@ -77,7 +77,7 @@ def test_a_server_that_cannot_start_says_why(tmp_path: Path) -> None:
 
 
 def test_importing_it_loads_no_server() -> None:
-    """pytest imports every plugin it finds, in every project of the environment."""
+    """pytest imports every installed plugin, even for projects that do not use it, so the import must be cheap."""
     code = "import sys, zkbridge.testing; print([name for name in sys.modules if name.startswith('zkbridge.')])"
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=120, check=True)
     assert result.stdout.strip() == "['zkbridge.testing']"

@@ -1,4 +1,4 @@
-"""How clients' addresses are printed."""
+"""Tests how the addresses of clients are printed."""
 
 import pytest
 
@@ -14,6 +14,8 @@ from zkbridge.types import host_and_port, host_of_java
     ],
 )
 def test_an_address_is_printed_as_java_does(host: str, in_java: str, with_port: str) -> None:
-    """`whoami` and the four-letter words show it. Source: Inet6Address.getHostAddress, InetSocketAddress.toString."""
+    """`whoami` and the four-letter words show addresses. Source: Inet6Address.getHostAddress,
+    InetSocketAddress.toString.
+    """
     assert host_of_java(host) == in_java
     assert host_and_port(in_java, 5) == with_port

@@ -27,7 +27,7 @@ class Availability(BridgedScenario):
         self.refused: Final[dict[int, float]] = {}
         self.disconnected: Final[dict[int, float]] = {}
         self.writing: Final[set[int]] = set()
-        """The servers that have acknowledged a write which was sent after it happened."""
+        """The servers that have acknowledged a write that was sent after the fault began."""
 
     def _load(self) -> None:
         world = self.world

@@ -15,7 +15,7 @@ from tests.simulation.harness import faults
 
 FAULTS: Final = 10
 WATCH_S: Final = 2.0
-"""How long a fault waits for a snapshot transfer that it can interrupt."""
+"""How long the scenario waits for a snapshot transfer to interrupt."""
 WATCH_STEP_S: Final = 0.0002
 COMPACTION_S: Final = 0.3
 RECEIVING, READY, INSTALLING = "is being received", "is being loaded", "is being installed"
@@ -38,7 +38,7 @@ class FarBehind(Scenario):
         super().__init__(seed, FAULTS if faults_wanted is None else faults_wanted)
         rng = self.world.rng
         self.hits: Final[list[str]] = []
-        """The stage of the snapshot each time that its receiver was killed."""
+        """The stage that the snapshot transfer had reached, for each time that a receiving member was killed."""
         for machine in self.machines:
             machine.checkpoint_interval_s = rng.choice((0.05, 0.2))
             machine.kept_entries = rng.choice((0, 0, 4))
@@ -98,15 +98,14 @@ class FarBehind(Scenario):
 
 
 class BridgedFarBehind(FarBehind, BridgedScenario):
-    """`FarBehind` with bridges. A snapshot makes a bridge skip log entries that its requests are waiting for."""
+    """`FarBehind` with ZooKeeper clients. A snapshot can replace log entries for which a server's requests wait."""
 
 
 class FullLeader(Scenario):
-    """Fills the leader's disk after the load has ended, so that no write is stuck. `successor` is the leader some time
-    later.
+    """A scenario that fills the leader's disk after the load has ended, so that no client's write is blocked.
 
-    `has_noticed` is True if the old leader still had something to write. Otherwise it cannot notice the full disk and
-    keeps leading.
+    `successor` is the leader some time later. `has_noticed` is True if the old leader tried to write to the full disk.
+    Otherwise the old leader cannot notice the full disk and keeps leading.
     """
 
     def __init__(self, seed: int) -> None:

@@ -10,9 +10,9 @@ from tests.simulation.harness.zookeeper.scenario import TIMEOUT_MS
 
 LIMIT_S: Final = 30.0
 EARLY_S: Final = 0.4
-"""How long before its session's timeout the client reconnects."""
+"""How long before its session would expire the client reconnects."""
 STALL_S: Final = 1.5
-"""How long the followers' disks stall from that moment, which is until well after the timeout."""
+"""How long the followers' disks block after the client reconnects. The session's timeout passes in this time."""
 
 
 class LateMove(BridgedScenario):

@@ -44,7 +44,7 @@ class LostLeader(BridgedScenario):
         self._stop()
 
     def break_streams(self) -> None:
-        """Breaks the connections between the bridges several times. All servers keep running."""
+        """Breaks the connections between the servers several times. All servers keep running."""
         for number in range(BREAKS):
             self.world.after(number * PAUSE_S, self.links.streams.break_all)
 
@@ -75,7 +75,7 @@ class LostLeader(BridgedScenario):
             self._close_client(client)
 
     def _write(self, client: SimClient, number: int) -> None:
-        """Pipelines three writes, of which the second fails, and schedules the next three."""
+        """Pipelines three writes, of which the second is invalid, and schedules the next three writes."""
         if self._is_loading:
             path = self._traffic.registers[number % 2]
             client.set(path, f"{client.name} {number}".encode())

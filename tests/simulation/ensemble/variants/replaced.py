@@ -12,8 +12,9 @@ from tests.simulation.ensemble.machine import MemberMachine
 from tests.simulation.ensemble.scenario import Scenario
 
 REPLACED_MAX: Final = 2
-"""The most replacements in one run. Each may leave a voter that never starts if its reply is lost, and the others must
-remain a quorum.
+"""The maximum number of member replacements in one run.
+
+If the reply to an addition is lost, the new voter never starts. The running members must still be a quorum.
 """
 
 
@@ -69,6 +70,7 @@ class ReplacingScenario(Scenario):
 
 
 class BridgedReplacing(ReplacingScenario, BridgedScenario):
-    """`ReplacingScenario` with bridges. A lost server's clients move, and the new server loads its tree from a
-    snapshot.
+    """`ReplacingScenario` with ZooKeeper clients.
+
+    The clients of a lost server fail over, and the new server loads its tree from a snapshot.
     """

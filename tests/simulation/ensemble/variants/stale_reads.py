@@ -12,14 +12,14 @@ from tests.simulation.harness.zookeeper.client import SimClient
 from tests.simulation.harness.zookeeper.history import Kind
 
 SESSION_MS: Final = 20_000
-"""The session timeout, long enough that no client is disconnected for its silence."""
+"""The session timeout. It is so long that no client is disconnected for inactivity."""
 PAUSE_S: Final = 0.1
 BEFORE_S: Final = 1.0
 LIMIT_S: Final = 30.0
 
 
 class StaleReads(BridgedScenario):
-    """Calls `fault` with the reader's follower. The fault must end by itself within `duration_s`."""
+    """A scenario that calls `fault` with the follower that serves the reads. The fault must end within `duration_s`."""
 
     def __init__(self, seed: int, fault: Callable[[BridgedMachine], None], duration_s: float) -> None:
         super().__init__(seed, faults_wanted=0, members=3)
@@ -60,7 +60,7 @@ class StaleReads(BridgedScenario):
             self.world.after(PAUSE_S, lambda: self._write_and_read(writer, reader, number + 1))
 
     def oldest_read_s(self) -> float:
-        """Returns the greatest staleness of a read: the time since the acknowledgement of the oldest write that it
+        """Returns the age of the stalest read, measured from the acknowledgement of the oldest write that the read
         missed.
         """
         writes = [write for write in self.history.acknowledged_writes() if write.kind is Kind.SET]

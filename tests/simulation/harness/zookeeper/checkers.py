@@ -1,6 +1,7 @@
-"""Checks a history against ZooKeeper's guarantees, which hold under all faults. Each check raises Broken.
+"""Checks the clients' history against ZooKeeper's guarantees, which hold under all faults.
 
-Zxids order all writes, and every reply has a zxid. So checking linearizability needs no search for an order.
+Each check raises `Broken` on a violation. Zxids order all writes, and every reply has a zxid. So checking
+linearizability needs no search for an order.
 """
 
 from __future__ import annotations
@@ -71,7 +72,10 @@ def check_session_order(history: History) -> None:
 
 
 def check_reads(history: History) -> None:
-    """Checks that a read returns the last write up to its zxid, and after a sync misses no acknowledged write."""
+    """Checks that each read returns the last write up to the read's zxid.
+
+    A read after a sync must also reflect every write that was acknowledged before the sync.
+    """
     written: dict[str, list[tuple[int, bytes]]] = defaultdict(list)
     unknown: dict[str, set[bytes]] = defaultdict(set)
     for operation in history.operations:

@@ -135,10 +135,10 @@ class SimClient:
         self._pending: Final[deque[tuple[int, Operation | None]]] = deque()
         self.data_watches: Final[set[str]] = set()
         self.exist_watches: Final[set[str]] = set()
-        """The paths of watches that were set on znodes that did not exist."""
+        """The paths of the watches that `exists` has set on missing znodes."""
         self.child_watches: Final[set[str]] = set()
         self.persistent_watches: Final[dict[bool, set[str]]] = {False: set(), True: set()}
-        """The paths of persistent watches. The key is True for the recursive ones."""
+        """The paths of the persistent watches: recursive watches under the key True, and the others under False."""
         self._act(0.0, self._connect)
         self._act(timeout_ms / 3000, self._keep_alive)
 
@@ -209,7 +209,9 @@ class SimClient:
         self._wire.send(body)
 
     def _record_send(self) -> None:
-        """Records activity of the session, unless the network is partitioned or the connection has lost bytes."""
+        """Records that the client has sent something, unless a partition or a broken connection keeps it from the
+        server.
+        """
         transport = self._wire.transport if self._wire is not None else None
         if self.session is not None and self._network.is_delivering(transport):
             self.session.record_send(self._world.now_s)
@@ -313,7 +315,7 @@ class SimClient:
     # --- receiving ---
 
     def received(self, wire: Wire, frame: bytes) -> None:
-        """Handles the next frame from the server."""
+        """Handles one frame from the server."""
         if wire is not self._wire or self.is_dead:
             return
         self._last_received_s = self._world.now_s

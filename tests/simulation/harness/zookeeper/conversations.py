@@ -63,7 +63,7 @@ from zkbridge.protocol.connection import FOUR_LETTER_WORDS
 from zkbridge.tree.znode import TTL_MS_MAX
 
 SHARE: Final = 0.02
-"""The probability that a client starts a conversation when it sends requests."""
+"""The probability that a client starts a scripted request sequence when it is due to send requests."""
 READABLE: Final = [ACL(1, Id("world", "anyone"))]
 OWN: Final = [ACL(31, Id("auth", ""))]
 CONTAINER: Final = 4
@@ -76,8 +76,9 @@ FORMS: Final = {
 }
 """The allowed prefixes of each line in the answer to a four-letter word."""
 UNDECIDED: Final = (SYSTEM_ERROR, SESSION_EXPIRED, SESSION_MOVED)
-"""Error codes that faults cause, such as a full disk. After one of them, the conversation's later replies are not
-checked.
+"""The error codes that a fault such as a full disk can cause.
+
+After one of these errors, the remaining replies of the scripted sequence are not checked.
 """
 
 
@@ -239,7 +240,7 @@ def _provoke_errors(conversation: Conversation) -> None:
 
 
 def _leave_nodes_to_the_server(conversation: Conversation) -> None:
-    """Leaves an emptied container and an expired TTL node for the server to delete."""
+    """Creates an emptied container and a short-lived TTL znode, which the server must later delete by itself."""
     path = conversation.path
     conversation.ask(opcodes.CREATE_CONTAINER, CreateRequest(path, b"", OPEN, CONTAINER).encode())
     conversation.create("/a")
@@ -291,7 +292,10 @@ class _FourLetterWord(asyncio.Protocol):
 
 
 class Conversations:
-    """Starts conversations at random. A separate random generator keeps them from changing the run's other draws."""
+    """Starts scripted request sequences at random.
+
+    It uses its own random generator, so that the other random choices of a seed stay the same.
+    """
 
     def __init__(self, seed: int, network: Connector) -> None:
         self._rng: Final = Random(f"conversations of {seed}")
@@ -314,11 +318,11 @@ class Conversations:
         ]
 
     def create_znodes(self, client: SimClient) -> None:
-        """Creates the parent znode of all conversations."""
+        """Creates the znode below which all scripted request sequences work."""
         client.create("/own", b"")
 
     def maybe_begin(self, client: SimClient) -> None:
-        """Starts a conversation on the client with the probability `SHARE`."""
+        """Starts a scripted request sequence on the client, with the probability `SHARE`."""
         if self._rng.random() < SHARE and client.session is not None:
             self._number += 1
             self._rng.choice(self._kinds)(Conversation(client, f"/own/{client.name}-{self._number}"))

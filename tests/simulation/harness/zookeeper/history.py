@@ -104,7 +104,7 @@ class Event:
 
 @dataclass(slots=True)
 class Resume:
-    """The reply to a client's setWatches. From this position on, the client's watches are set on this connection."""
+    """The reply to a client's setWatches. After this reply, the client's watches are active on the new connection."""
 
     client: str
     connection: int
@@ -123,7 +123,7 @@ class SessionLife:
     last_sent_s: float
     """When the client last sent something that the server may have received."""
     silence_s: float = 0.0
-    """The longest gap between two such sends."""
+    """The longest time during which the client sent nothing that the server could have received."""
     ended: str = ""
     """How the session ended: "closed" or "expired". Empty while the client considers it alive."""
     ended_s: float = 0.0

@@ -1,4 +1,4 @@
-"""A scripted ZooKeeper client connection, for tests that run a bridge step by step and without sockets."""
+"""A scripted ZooKeeper client connection, for tests that run a server step by step and without sockets."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from zkbridge.server.app import Bridge
 
 
 class FakeTransport(asyncio.Transport):
-    """A transport that collects the written bytes."""
+    """A fake asyncio transport that collects the bytes written to it."""
 
     def __init__(self, host: str = "127.0.0.1") -> None:
         super().__init__()
@@ -35,7 +35,9 @@ class FakeTransport(asyncio.Transport):
         self.is_closed = True
 
     def can_write_eof(self) -> bool:
-        """Returns False, as a TLS transport does. There is no peer here that a full close could reset."""
+        """Returns False, as a TLS transport does. A half-close is unnecessary, because there is no real socket to
+        reset.
+        """
         return False
 
     def pause_reading(self) -> None:
@@ -101,7 +103,7 @@ class Peer:
         return self.send(opcodes.GET_DATA, GetDataRequest(path, watch).encode())
 
     def take(self) -> list[Reply]:
-        """Returns the frames received since the last call. The connect response is left out, and sets `session_id`."""
+        """Returns the frames received since the last call, except the connect response, which sets `session_id`."""
         data = bytes(self.transport.written)
         self.transport.written.clear()
         replies: list[Reply] = []

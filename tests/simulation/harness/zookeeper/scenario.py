@@ -17,15 +17,15 @@ from zkbridge.server.app import Bridge
 
 TICK_MS: Final = 200
 TIMEOUT_MS: Final = 3000
-"""The tick time and the session timeout of runs with several servers."""
+"""The servers' tickTime and the clients' session timeout in runs with several servers."""
 PENDING_MAX: Final = 8
-"""A client sends no new request while this many are unanswered."""
+"""The maximum number of unanswered requests of one client."""
 SETUP_LIMIT_S: Final = 30.0
 SETTLE_LIMIT_S: Final = 120.0
 
 
 class ZooKeeperScenario(SeededScenario):
-    """A scenario whose clients send random traffic and conversations while `_is_loading` is set."""
+    """A scenario whose ZooKeeper clients send random and scripted requests while `_is_loading` is set."""
 
     client_count = 5
 
@@ -76,7 +76,7 @@ class ZooKeeperScenario(SeededScenario):
         return [client for client in self.clients if not client.is_dead]
 
     def _live_session_ids(self) -> set[int]:
-        """Returns the sessions that clients hold now. A client may still learn of an expiry and open a new one."""
+        """Returns the ids of the sessions that the clients consider open. Some may have expired on the server."""
         return {client.session.session_id for client in self._live_clients() if client.session is not None}
 
     def _wait_clients_idle(self) -> None:
@@ -87,7 +87,7 @@ class ZooKeeperScenario(SeededScenario):
         )
 
     def _check_trees(self, bridges: Sequence[Bridge]) -> None:
-        """Checks the bridges' invariants, that their trees are equal, and that the tree agrees with the history."""
+        """Checks the servers' invariants, that their trees are equal, and that the tree agrees with the history."""
         views = []
         for bridge in bridges:
             bridge.replica.check_invariants()

@@ -10,7 +10,7 @@ from tests.simulation.harness.zookeeper.client import SimClient
 
 
 class Traffic:
-    """Generates random requests below `root`, which must exist. Every request writes a value of its own."""
+    """Generates random requests below `root`, which must exist. Every write has a unique value."""
 
     def __init__(self, rng: Random, root: str = "") -> None:
         self._rng: Final = rng

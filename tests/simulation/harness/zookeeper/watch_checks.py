@@ -36,9 +36,9 @@ KINDS_OF: Final = {
     DATA_CHANGED: (DATA,),
     CHILDREN_CHANGED: (CHILD,),
 }
-"""The kinds of one-shot watches on its path that each event type triggers."""
+"""Maps each event type to the kinds of one-shot watches that the event triggers on its path."""
 PERSISTENT: Final = {Kind.ADD_WATCH: False, Kind.ADD_RECURSIVE_WATCH: True}
-"""Maps each request that adds a persistent watch to True if that watch is recursive."""
+"""Maps each request type that adds a persistent watch to whether that watch is recursive."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,7 +165,7 @@ class _ClientWatches:
         self._session_id = 0
 
     def take(self, moment: Operation | Event | Resume) -> None:
-        """Processes the next reply or event that the client received."""
+        """Updates the tracked watches with the next reply or event that the client received, and checks it."""
         if isinstance(moment, Event):
             self._take_event(moment)
         elif isinstance(moment, Resume):

@@ -96,7 +96,7 @@ class Stream:
 
 
 class Client:
-    """A client that calls the methods of a service table by path."""
+    """A client that calls gRPC handlers directly, by method path."""
 
     def __init__(self, services: Services) -> None:
         self.services: Final = services

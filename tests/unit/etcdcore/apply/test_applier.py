@@ -120,7 +120,7 @@ def test_collecting_events_does_not_affect_the_state() -> None:
     ],
 )
 def test_apply_plain_has_the_same_effect_as_apply(txn: Txn, is_plain: bool) -> None:
-    """`apply_plain` changes nothing if the transaction is not plain."""
+    """`apply_plain` is the fast path for simple puts and deletes. For any other transaction it must change nothing."""
     states = []
     for uses_apply_plain in (True, False):
         engine = MemoryEngine()
@@ -197,7 +197,7 @@ def test_a_put_on_a_missing_lease_is_refused_and_leaves_no_trace(applier: Applie
 def test_every_compare_operator_works_on_every_target(
     applier: Applier, target: int, actual: int | bytes, missing: str
 ) -> None:
-    """A missing key counts as 0, but a value compare with it is false whatever the operator."""
+    """A missing key has version, revisions and lease 0. A compare of a missing key's value is always false."""
     apply(applier, LeaseGrant(7, 10), Put(b"k", b"x", 7), Put(b"other", b""), Put(b"k", b"m", 7))
     key = b"k"
     if missing == "deleted":
@@ -263,7 +263,10 @@ def test_a_transaction_that_changes_nothing_has_no_revision(applier: Applier) ->
 
 
 def test_the_else_branch_of_a_fenced_write_moves_the_fence_once(applier: Applier) -> None:
-    """After one transaction fails, every later transaction must fail on the fence."""
+    """Each write compares the mod_revision of a fence key, and its else branch rewrites that key.
+
+    So after one write fails, all later writes that expect the old mod_revision fail too.
+    """
     apply(applier, Put(b"fence", b""))
     fence = Compare(TARGET_MOD, EQUAL, b"fence", 2)
     session = Compare(TARGET_VERSION, GREATER, b"session", 0)

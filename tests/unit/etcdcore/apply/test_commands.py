@@ -159,9 +159,9 @@ def test_excessive_nesting_is_refused() -> None:
 
 
 def test_freeing_a_deep_transaction_does_not_corrupt_adjacent_memory() -> None:
-    """CPython defers freeing objects nested deeper than 50, and links them through their garbage collector headers.
+    """CPython defers freeing objects that are nested more than 50 deep, and chains them through their GC headers.
 
-    For an object without that header, the link would overwrite the end of the preceding allocation.
+    If an object has no GC header, the chain pointer overwrites the end of the preceding allocation.
     """
     inner: list[Op] = []
     neighbours: list[bytes] = []

@@ -147,7 +147,7 @@ def test_a_user_has_the_permissions_of_the_granted_roles(
 
 
 def test_a_check_at_an_old_auth_revision_is_refused_even_for_root(auth: AuthStore) -> None:
-    """This happens when permissions change between a command's admission and its application."""
+    """The auth revision is old if permissions change after a command is accepted and before it is applied."""
     before = auth.revision
     assert auth.check("u", before, b"a", b"", READ) is None
     auth.revoke_permission("r", b"a", b"c")

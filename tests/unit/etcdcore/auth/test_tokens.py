@@ -60,7 +60,7 @@ def test_the_clock_never_moves_backwards() -> None:
 
 
 def test_the_same_entry_applied_again_assigns_the_same_token() -> None:
-    """This happens when the store is rebuilt from the log."""
+    """An entry is applied a second time when the store is rebuilt from the log."""
     tokens = SimpleTokens(10)
     assert tokens.assign("p", 1, "u") == tokens.assign("p", 1, "u")
     assert len(tokens) == 1

@@ -1,4 +1,4 @@
-"""Tests exporting an engine view as a bbolt file."""
+"""Tests exporting a consistent snapshot of the storage engine as a bbolt file."""
 
 import io
 from pathlib import Path

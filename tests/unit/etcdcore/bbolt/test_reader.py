@@ -16,7 +16,10 @@ LEAF_ENTRY = 16
 
 
 def small_file() -> bytearray:
-    """Returns a valid file: meta pages 0 and 1, the freelist, the leaves of bucket `key`, their branch, the root."""
+    """Returns a valid bbolt file.
+
+    Its pages are, in order: two meta pages, the freelist, the leaves and the branch of bucket `key`, and the root.
+    """
     output = io.BytesIO()
     writer = DatabaseWriter(output)
     writer.write_bucket(b"key", [(b"%05d" % number, b"v" * 100) for number in range(200)])

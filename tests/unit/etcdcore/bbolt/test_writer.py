@@ -62,7 +62,7 @@ def test_the_file_size_is_a_multiple_of_512_as_the_snapshot_digest_check_require
 
 
 def test_pairs_are_streamed_to_the_file_with_bounded_buffering() -> None:
-    """The writer may read only a page or two ahead of what it has written."""
+    """The bbolt writer may hold at most a page or two of input that it has not written yet."""
     written = io.BytesIO()
     ahead_max = 0
 

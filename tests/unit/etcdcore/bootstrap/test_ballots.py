@@ -1,4 +1,4 @@
-"""Tests that members that propose at the same time agree on the initial members."""
+"""Tests that members agree on the initial membership when several of them propose one at the same time."""
 
 import asyncio
 from random import Random

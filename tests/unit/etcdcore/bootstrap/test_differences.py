@@ -1,4 +1,4 @@
-"""Tests the comparison of the roster with the stored members."""
+"""Tests the comparison of the configured member list with the member list in the data directory."""
 
 from etcdcore.apply.members import ClusterMember
 from etcdcore.bootstrap.differences import roster_differences

@@ -1,4 +1,7 @@
-"""Tests that a member with an unusable data directory does not ask to join: its peers would remove its id for good."""
+"""Tests that a member with an unusable data directory does not ask to join the cluster.
+
+If it did, the other members would permanently remove its old member id.
+"""
 
 from contextlib import closing
 from pathlib import Path

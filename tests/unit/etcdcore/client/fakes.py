@@ -1,4 +1,4 @@
-"""A fake channel with scripted responses."""
+"""A fake gRPC channel with scripted responses."""
 
 from collections import deque
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Which calls are retried. Source: etcd client/v3/retry.go, retry_interceptor.go."""
+"""Tests which failed calls the etcd client retries. Source: etcd client/v3/retry.go, retry_interceptor.go."""
 
 import asyncio
 from collections.abc import Mapping
@@ -81,7 +81,10 @@ def test_even_a_write_that_a_learner_refuses_is_retried_on_another_member() -> N
 
 
 def test_calls_that_time_out_together_switch_the_endpoint_once() -> None:
-    """Such a server may still answer pings. With two endpoints, a switch per call would lead back to it."""
+    """A server that lets calls time out may still answer pings, so the client has to switch endpoints by itself.
+
+    With two endpoints, one switch for each of two calls would lead back to the bad server.
+    """
 
     class Silent(ScriptedChannel):
         async def unary(self, path: str, request: bytes, metadata: Mapping[str, str], timeout_s: float | None) -> bytes:
@@ -108,7 +111,7 @@ def test_a_refusal_is_final() -> None:
 
 @pytest.mark.parametrize(("timeout_s", "code"), [(0.0, DEADLINE_EXCEEDED), (60.0, CANCELED), (None, CANCELED)])
 def test_a_cancellation_after_the_deadline_is_reported_as_deadline_exceeded(timeout_s: float | None, code: int) -> None:
-    """A server resets a call whose time is over. Source: grpc-go http2Client.handleRSTStream."""
+    """A server resets the stream of a call whose deadline has passed. Source: grpc-go http2Client.handleRSTStream."""
     channel = ScriptedChannel([EtcdError(CANCELED, "RST_STREAM")])
     with pytest.raises(EtcdError) as caught:
         asyncio.run(_read(Caller(channel, timeout_s=timeout_s)))
@@ -129,7 +132,7 @@ def test_an_invalid_token_is_renewed_once_also_for_writes(
 
 
 def test_a_token_is_renewed_at_the_last_attempt_too() -> None:
-    """A server that has restarted knows no token."""
+    """The last retry may reach a server that has restarted and therefore rejects the old auth token."""
     away = [unavailable("gone") for _ in range(ATTEMPTS_MAX - 1)]
     channel = ScriptedChannel([_token("one"), *away, _error(InvalidAuthToken), _token("two"), FOUND])
     assert asyncio.run(_read(Caller(channel, "ann", "secret"))) == 1

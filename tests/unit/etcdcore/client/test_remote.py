@@ -50,7 +50,7 @@ class StuckChannel:
 
 
 async def _end(monkeypatch: pytest.MonkeyPatch, use: Use, is_task_cancelled: bool) -> BaseException:
-    """Returns the exception of a task that waits for a call, when the task or the call is cancelled."""
+    """Cancels a gRPC call or the task that waits for the call, and returns the exception that the task gets."""
     call = StuckCall()
     monkeypatch.setattr(grpc.aio, "insecure_channel", lambda *_: StuckChannel(call))
     stream = RemoteChannel(["http://somewhere"], None).stream("/a.Service/Method", {})
@@ -76,7 +76,7 @@ async def _end(monkeypatch: pytest.MonkeyPatch, use: Use, is_task_cancelled: boo
 def test_cancelling_a_call_does_not_cancel_the_task_that_waits_for_it(
     monkeypatch: pytest.MonkeyPatch, use: Use
 ) -> None:
-    """The proxy may close a watch during a progress request. The requesting client must keep running."""
+    """The proxy may close a watch while a client's task waits for a progress request. That task must keep running."""
     error = asyncio.run(_end(monkeypatch, use, is_task_cancelled=False))
     assert isinstance(error, EtcdError)
     assert error.text == "the call was cancelled"
@@ -88,7 +88,7 @@ def test_a_cancelled_task_gets_cancelled_error(monkeypatch: pytest.MonkeyPatch, 
 
 
 def test_calls_that_fail_together_switch_the_endpoint_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """With two endpoints, a second step would lead back to the bad one."""
+    """With two endpoints, a second switch would lead back to the endpoint that failed."""
 
     async def dialed() -> list[str]:
         targets: list[str] = []

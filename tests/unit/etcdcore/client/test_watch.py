@@ -96,7 +96,7 @@ def test_a_permanent_error_is_raised() -> None:
 
 
 def test_a_progress_request_during_creation_uses_the_same_stream() -> None:
-    """The response on a second stream would never be read."""
+    """If the progress request opened a second stream, its response would never be read."""
 
     class Slow(ScriptedStream):
         async def receive(self) -> bytes | None:

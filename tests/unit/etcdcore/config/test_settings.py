@@ -1,4 +1,4 @@
-"""A member's configuration is valid once it is built."""
+"""Tests the validation of a member's configuration."""
 
 from pathlib import Path
 
@@ -87,6 +87,6 @@ def test_settings_that_no_server_could_run_with_are_refused() -> None:
 
 
 def test_an_invalid_progress_interval_becomes_the_default_or_the_minimum() -> None:
-    """Observed on etcd 3.6: 0s and -1s start with the default, 10ms with 100ms and a warning."""
+    """Observed on etcd 3.6: 0s and -1s become the default, and 10ms becomes 100ms with a warning."""
     for given, taken in ((0.0, 600.0), (-1.0, 600.0), (0.01, 0.1), (0.1, 0.1), (5.0, 5.0)):
         assert ServerConfig(watch_progress_notify_interval_s=given).progress_interval_s == taken

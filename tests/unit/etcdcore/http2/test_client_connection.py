@@ -67,7 +67,7 @@ class Listener(ResponseListener):
 
 
 def connected_client(settings: tuple[tuple[int, int], ...] = ()) -> tuple[ClientConnection, Listener]:
-    """Returns a connection that has completed its handshake and has no pending output, and its listener."""
+    """Returns a client connection and its listener. The handshake is complete and no output is pending."""
     listener = Listener()
     listener.connection = connection = ClientConnection(listener)
     connection.receive_bytes(encode_settings(settings))

@@ -1,4 +1,4 @@
-"""Tests the credit that limits floods of HTTP/2 frames."""
+"""Tests the token bucket that limits floods of HTTP/2 frames."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Sizes in log events. Source: the output of go-humanize's Bytes in etcd's log."""
+"""Tests how byte sizes are formatted in logs. Source: the output of go-humanize's Bytes in etcd's log."""
 
 from etcdcore.logs.fields import byte_size
 

@@ -1,4 +1,4 @@
-"""A log that can't be written never stops its server."""
+"""Tests that a server keeps running when its log file cannot be written."""
 
 import errno
 import io
@@ -9,7 +9,7 @@ from etcdcore.logs.output import LogOutput
 
 
 class SmallDisk(io.StringIO):
-    """A file that the test can make full."""
+    """A fake file whose disk the test can make full."""
 
     error: int = 0
 

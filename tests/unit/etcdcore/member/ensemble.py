@@ -19,11 +19,14 @@ from tests.waiting import until
 
 PIECE_BYTES = 4096
 SLOW_ELECTIONS: Final[dict[str, float]] = {"election_ticks": 30}
-"""Settings for tests in which a busy machine should cause no election."""
+"""Settings with a long election timeout, so that a busy test machine causes no election."""
 
 
 class WriterRecorder(Recorder):
-    """A recorder that also tracks whether its member is the writer, and the revisions of installed snapshots."""
+    """A `Recorder` that also records the revisions of installed snapshots, and `is_writer`.
+
+    `is_writer` is True while the member is the leader and has applied all entries of earlier terms.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -38,7 +41,7 @@ class WriterRecorder(Recorder):
 
 
 class Peers(PeersPort):
-    """One member's transport, which hands every message to the ensemble."""
+    """One member's fake transport, which passes every message to the `Ensemble` for delivery."""
 
     def __init__(self, ensemble: "Ensemble", name: str) -> None:
         self._ensemble: Final = ensemble
@@ -56,7 +59,7 @@ class Peers(PeersPort):
 
 
 class Ensemble:
-    """The members by name. A member whose name is in `isolated` neither sends nor receives."""
+    """A cluster of in-process members, by name. A member whose name is in `isolated` neither sends nor receives."""
 
     def __init__(self, path: Path, group: asyncio.TaskGroup, names: str, settings: dict[str, float]) -> None:
         self._path: Final = path
@@ -67,7 +70,7 @@ class Ensemble:
         self.recorders: Final[dict[str, WriterRecorder]] = {}
         self.isolated: Final[set[str]] = set()
         self.lost: list[int] = []
-        """Message kinds. For each item, the next message of that kind is dropped."""
+        """Raft message types to drop. Each item drops the next message of that type."""
         self.connected_s: Final[dict[int, float]] = {}
         """How long each member has been connected. A member that is not listed has always been connected."""
         self.breaks_after: list[int] = []
@@ -113,7 +116,7 @@ class Ensemble:
         return next((name for name, member in self.members.items() if member.member_id == member_id), "")
 
     def carry_data(self, sender: str, target_id: MemberId, data: bytes) -> bool:
-        """Delivers a message from one member's bridge to another's. Returns False if the target is unreachable."""
+        """Delivers application data, not a Raft message, to a member. Returns False if that member is unreachable."""
         target = self._name_of(target_id)
         if not target or {sender, target} & self.isolated:
             return False
@@ -166,7 +169,7 @@ class Ensemble:
 
 @asynccontextmanager
 async def ensemble(path: Path, settings: dict[str, float], names: str = "abc") -> AsyncIterator[Ensemble]:
-    """Starts the named members. On exit, stops those that still run."""
+    """Starts one member for each letter in `names`, and stops the running members on exit."""
     async with asyncio.TaskGroup() as group:
         made = Ensemble(path, group, names, settings)
         for name in names:

@@ -85,7 +85,7 @@ class Recorder(RevisionListener):
 
 
 class IdleHost(Host):
-    """A host that only counts the changes of the write refusal."""
+    """A fake `Host` that only counts how often the member's reason for refusing writes has changed."""
 
     def __init__(self) -> None:
         self.refusals = 0
@@ -128,7 +128,7 @@ def quick_config(data_dir: Path, **settings: float) -> MemberConfig:
 async def running(
     config: MemberConfig, file_ops: FileOps | None = None, engine: Engine | None = None
 ) -> AsyncIterator[tuple[Member, Recorder]]:
-    """Runs a member with a recorder. Waits until it is writable, and stops it on exit."""
+    """Runs a member, and yields it with a `Recorder` once the member accepts writes. Stops the member on exit."""
     member = Member.open(config, file_ops, engine)
     recorder = Recorder()
     member.subscribe(recorder)

@@ -1,4 +1,4 @@
-"""Commands that arrived together share log entries, in order and within bounds."""
+"""Tests that commands that arrive together are packed into shared log entries, in order and within size limits."""
 
 from collections.abc import Sequence
 
@@ -10,7 +10,7 @@ from etcdcore.types import MemberId
 
 
 def _puts(sizes: list[int]) -> list[Command]:
-    """Returns puts with values of these sizes. Every second one is wrapped in a transaction."""
+    """Returns puts with values of these sizes. Every second put is wrapped in a transaction."""
     puts = [Put(b"%d" % number, bytes(size)) for number, size in enumerate(sizes)]
     return [Txn((), (put,), ()) if number % 2 else put for number, put in enumerate(puts)]
 

@@ -64,7 +64,7 @@ async def test_a_membership_change_through_a_follower_is_visible_there_when_it_r
 
 @on_loop
 async def test_a_change_whose_request_or_response_is_lost_is_applied_once_and_answered(tmp_path: Path) -> None:
-    """A reconnect loses such messages. As in etcd, the member answers from its own log."""
+    """A reconnect between members can lose either message. As in etcd, the member finds the result in its own log."""
     async with ensemble(tmp_path, {}) as three:
         _, follower = await _a_follower(three)
         for member in three.members.values():

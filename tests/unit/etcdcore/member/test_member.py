@@ -305,7 +305,10 @@ class _FailsOnce(OsFileOps):
 
 @on_loop
 async def test_a_checkpoint_that_fails_while_the_member_stops_is_not_retried(tmp_path: Path) -> None:
-    """A retry would succeed although the pages are lost, and the log that still has their data would be truncated."""
+    """A second sync would succeed although the first one lost the pages.
+
+    The member would then truncate the log, which has the only copy of that data.
+    """
     file_ops = _FailsOnce()
     member = Member.open(quick_config(tmp_path, checkpoint_interval_s=0.01), file_ops)
     with pytest.raises(ExceptionGroup) as raised:

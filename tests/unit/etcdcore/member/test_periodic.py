@@ -1,4 +1,4 @@
-"""A compaction shares the event loop, however large its batches are."""
+"""Tests that a compaction yields to other work on the event loop, however large its batches are."""
 
 import asyncio
 from itertools import count
@@ -17,7 +17,8 @@ RECORD_COUNT = 6 * routine.STEP_PIECE
 @on_loop
 async def test_a_huge_batch_yields_to_the_loop_and_does_not_pause(tmp_path, monkeypatch, is_hashed):
     seconds = count()
-    monkeypatch.setattr(routine, "perf_counter", lambda: float(next(seconds)))  # Each piece overruns its slice.
+    # Each step takes longer than the time allowed for one event-loop iteration.
+    monkeypatch.setattr(routine, "perf_counter", lambda: float(next(seconds)))
     config = MemberConfig(
         tmp_path, tick_ms=5, compaction_step=1 << 62, compaction_pause_s=3600, hash_compactions=is_hashed
     )

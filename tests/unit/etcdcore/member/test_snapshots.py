@@ -74,7 +74,7 @@ async def test_a_broken_transfer_resumes_at_its_offset(tmp_path: Path) -> None:
 
 
 class SilentOutlet(WatchOutlet):
-    """An outlet that ignores its notifications."""
+    """A receiver of watch notifications that ignores them."""
 
     def responses_ready(self) -> None:
         return
@@ -146,7 +146,7 @@ async def test_a_snapshot_refused_for_lack_of_space_is_sent_again_later(tmp_path
 
 @on_loop
 async def test_a_newer_snapshot_is_refused_while_one_is_being_installed(tmp_path: Path) -> None:
-    """The newer snapshot would delete the files that the log refers to after a crash."""
+    """Accepting the newer snapshot would delete files that the member needs to recover from a crash."""
     async with ensemble(tmp_path, SETTINGS) as three:
         lagging = await leave_behind(three)
         await three.stop(lagging)
@@ -168,7 +168,7 @@ async def test_a_newer_snapshot_is_refused_while_one_is_being_installed(tmp_path
 
 @on_loop
 async def test_a_stopped_member_refuses_to_finish_a_snapshot(tmp_path: Path) -> None:
-    """The transport stops after the member, which may still have a checkpoint to write."""
+    """A transfer can still finish, because the transport stops after the member. The member may be writing to disk."""
     async with ensemble(tmp_path, SETTINGS) as three:
         leader = await three.leader()
         name, member = next((name, member) for name, member in three.members.items() if member is not leader)
@@ -184,7 +184,10 @@ async def test_a_stopped_member_refuses_to_finish_a_snapshot(tmp_path: Path) -> 
 
 
 class CopyingFileOps(OsFileOps):
-    """Copies the data directory before each rename, unlink and log write. Each copy is what a kill would leave."""
+    """File operations that copy the data directory before each rename, unlink and log write.
+
+    Each copy is the state that a kill at that moment would leave.
+    """
 
     def __init__(self, data_dir: Path, copies: Path) -> None:
         super().__init__()
@@ -193,7 +196,7 @@ class CopyingFileOps(OsFileOps):
         self.copies: Final[list[tuple[str, Path]]] = []
         self.is_on = False
         self._lock: Final = Lock()
-        """Several threads rename files."""
+        """A lock, because several threads rename files."""
 
     def _copy(self, step: str) -> None:
         if self.is_on:
@@ -247,7 +250,10 @@ async def test_a_member_killed_at_any_step_of_an_installation_starts_and_catches
 
 @on_loop
 async def test_an_unused_state_copy_is_evicted_for_a_joining_member(tmp_path: Path) -> None:
-    """Members that join one after another each need a new copy, because older copies do not list them."""
+    """The leader sends snapshots from a limited number of copies of its state.
+
+    Each joining member needs a new copy, because the member list in older copies lacks that member.
+    """
     async with running(quick_config(tmp_path)) as (leader, _):
         *earlier, last = (
             Message(MSG_SNAPSHOT, MemberId(number), leader.member_id, leader.term) for number in range(COPIES_MAX + 1)

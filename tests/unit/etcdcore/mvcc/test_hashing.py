@@ -106,7 +106,7 @@ def test_only_the_newest_puts_up_to_the_compacted_revision_count() -> None:
 
 
 def test_the_hash_for_a_compaction_equals_hashkv_before_that_compaction() -> None:
-    """The hash is relative to the previous compaction, so it includes a tombstone at exactly the new revision."""
+    """The hash covers the records since the previous compaction, including a tombstone at the new revision."""
     for revision in range(2, 8):
         store, untouched = make_store(), make_store()
         assert store.compact(revision) is None

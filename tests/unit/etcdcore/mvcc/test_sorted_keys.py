@@ -57,7 +57,7 @@ def test_an_interval_may_begin_between_two_chunks() -> None:
 
 
 def test_a_limited_range_reads_only_the_chunks_that_it_needs() -> None:
-    """The other chunks are replaced by None, so reading one of them raises."""
+    """The test replaces all other chunks of keys by None, so reading one of those chunks raises."""
     keys = SortedKeys()
     names = [b"%06d" % number for number in range(10 * CHUNK_KEYS_MAX)]
     keys.load(list(names))

@@ -1,4 +1,4 @@
-"""Tests the queue of keys whose replaced records await compaction."""
+"""Tests the queue of keys that have old revisions for a compaction to remove."""
 
 from etcdcore.mvcc.key_index import KeyIndex
 from etcdcore.mvcc.superseded import Superseded

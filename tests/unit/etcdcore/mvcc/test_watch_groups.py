@@ -1,4 +1,4 @@
-"""Compares the lookup of a changed key's watchers with a linear search."""
+"""Compares the indexed search for the watchers of a changed key with a linear search."""
 
 from hypothesis import given
 from hypothesis import strategies as st

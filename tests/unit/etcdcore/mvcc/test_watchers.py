@@ -1,4 +1,4 @@
-"""Tests which responses the watch hub queues for a stream, and their order. Source: docs/etcd-api.md#watches."""
+"""Tests which responses are queued for a watch stream, and in which order. Source: docs/etcd-api.md#watches."""
 
 import pytest
 
@@ -19,7 +19,7 @@ class CountingOutlet(WatchOutlet):
 
 
 class WatchedStore:
-    """A store with a watch hub and one stream. Every write is reported to the hub at once."""
+    """An MVCC store with its watchers (`WatchHub`) and one watch stream. The watchers see every write at once."""
 
     def __init__(self) -> None:
         self.store = Store(MemoryEngine())
@@ -340,7 +340,7 @@ def test_a_store_that_was_rolled_back_sends_no_event_twice(watched: WatchedStore
 
 
 def test_the_hub_counts_delivered_events_pending_events_and_open_streams(watched: WatchedStore) -> None:
-    """/metrics reports these counts."""
+    """The `/metrics` page reports these counts of watch events and watch streams."""
     other = watched.hub.open_stream(CountingOutlet())
     watched.put(b"a")
     watched.hub.create(watched.stream, b"a", start_revision=2)

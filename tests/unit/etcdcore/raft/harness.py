@@ -1,4 +1,4 @@
-"""Builds one Raft `Machine` with a durable log, and has helpers that elect it and send it messages."""
+"""Builds one Raft state machine with a durable log, and has helpers that elect it and send it messages."""
 
 from random import Random
 
@@ -31,7 +31,7 @@ def machine(
     inflight_max: int = 8,
     max_message_bytes: int = 1000,
 ) -> Machine:
-    """Returns member 1, whose log has one entry for each of `terms`."""
+    """Returns the Raft state machine of member 1, whose log has one entry for each of `terms`."""
     storage = MemoryStorage(ConfState(tuple(MemberId(i) for i in voters), tuple(MemberId(i) for i in learners)))
     storage.append([Entry(LogIndex(i + 1), Term(t), data=b"old") for i, t in enumerate(terms)])
     storage.set_hard_state(HardState(Term(term), MemberId(vote), LogIndex(commit)))
@@ -73,7 +73,7 @@ def apply_all(one: Machine) -> None:
 
 
 def elect(one: Machine) -> None:
-    """Makes the machine the leader and discards its first appends."""
+    """Makes the Raft state machine the leader, and discards the append messages that it sends first."""
     one.campaign()
     for role, kind, ahead in (
         (ROLE_PRE_CANDIDATE, MSG_PRE_VOTE_RESPONSE, 1),

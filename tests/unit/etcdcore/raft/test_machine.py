@@ -31,7 +31,7 @@ from tests.unit.etcdcore.raft.harness import ME, acknowledge, deliver, elect, ki
 
 
 def vote_of(messages: list[Message]) -> bool:
-    """Returns whether the only message grants the vote."""
+    """Returns True if the vote response grants the vote. `messages` must hold only that response."""
     assert len(messages) == 1
     return not messages[0].reject
 
@@ -125,7 +125,7 @@ def test_a_pre_candidate_that_is_refused_goes_back_to_follower() -> None:
 
 
 def test_one_of_two_simultaneous_pre_candidates_with_equal_logs_yields() -> None:
-    """Otherwise each would vote for itself, and without a third voter both would wait for another timeout."""
+    """Otherwise each candidate would vote for itself, and without a third voter both would wait for another timeout."""
 
     def grants_pre_vote(sender: int, index: int = 1) -> bool:
         return vote_of(deliver(raft, MSG_PRE_VOTE, sender, 2, index=LogIndex(index), log_term=Term(1)))
@@ -350,13 +350,13 @@ def test_a_transfer_without_a_leader_is_refused() -> None:
 
 
 def test_an_entry_without_its_hard_state_raises_the_term_and_forgets_the_vote() -> None:
-    """A crash came between the two writes. The stored vote belongs to an earlier term."""
+    """The member crashed between writing an entry and writing its HardState, so the stored vote is of an old term."""
     raft = machine(1, 3, term=2, vote=2)
     assert (raft.term, raft.vote) == (3, 0)
 
 
 def test_a_removed_leader_hands_over_to_the_most_up_to_date_voter() -> None:
-    """Raft thesis §4.2.2. The leader retries as long as a quorum responds."""
+    """The removed leader repeats TimeoutNow for as long as a quorum responds to it. Source: Raft thesis §4.2.2."""
     raft = machine(check_quorum=True)
     elect(raft)
     acknowledge(raft, 3, 1)

@@ -1,4 +1,4 @@
-"""Tests what the `Ready` of a `RawNode` holds, and when."""
+"""Tests what each `Ready` of a `RawNode` contains, and when a `Ready` is produced."""
 
 from random import Random
 

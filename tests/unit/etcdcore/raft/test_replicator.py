@@ -135,7 +135,10 @@ def test_a_commit_only_append_asks_for_no_response() -> None:
 
 
 def test_a_lost_append_response_is_requested_again_after_a_heartbeat() -> None:
-    """Followers do not answer a commit-only append, so the leader would never learn that the follower has the entry."""
+    """Followers do not answer an append that only advances the commit index.
+
+    So without another request the leader would never learn that the follower has the entry.
+    """
     raft = leader()
     propose(raft, b"a")
     write(raft)
@@ -159,7 +162,10 @@ def test_a_lost_append_is_found_by_a_heartbeat_and_sent_again() -> None:
 
 
 def test_a_rejection_skips_the_terms_that_the_follower_lacks() -> None:
-    """The follower's last entry at or below the hint has term 2. The leader's entries after index 2 have term 4."""
+    """The follower rejects with a hint of index 5 and term 2.
+
+    The leader's entries 3 to 6 have term 4 and cannot match, so the leader retries from index 2.
+    """
     raft = machine(1, 2, 4, 4, 4, 4, term=4)
     elect(raft)
     messages = deliver(
@@ -358,7 +364,7 @@ def test_reads_wait_until_an_entry_of_the_leaders_term_is_committed() -> None:
 
 
 def test_a_follower_that_is_a_quorum_with_the_leader_is_answered_at_once() -> None:
-    """The follower's request shows that it knew of no later term after the read began."""
+    """Leader and follower form a quorum, and the follower's request proves that it still accepts the leader."""
     answers = deliver(leader(), MSG_READ_INDEX, 3, context=b"q")
     assert [(message.kind, message.target, message.context, message.index) for message in answers] == [
         (MSG_READ_INDEX_RESPONSE, THREE, b"q", 1)

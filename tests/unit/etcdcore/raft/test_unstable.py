@@ -53,7 +53,7 @@ def test_a_conflicting_append_makes_entries_new_again() -> None:
 
 
 def test_a_superseded_write_makes_nothing_durable_from_the_conflict_on() -> None:
-    """Entry 2 of term 1 is written, overwritten and written again. Only the last write makes it durable."""
+    """Index 2 is written with term 1, with term 2, and with term 1 again. Only the third write may count as durable."""
     unstable = Unstable(LogIndex(1))
     unstable.append(entries((1, 1), (2, 1)))
     unstable.take_entries()

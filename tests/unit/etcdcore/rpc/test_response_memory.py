@@ -1,4 +1,4 @@
-"""Tests when a server's response memory counts as full, and which clients the server then disconnects."""
+"""Tests when unsent responses exceed the server's memory limit, and which clients the server then disconnects."""
 
 from etcdcore.rpc.response_memory import PROGRESS_BYTES_MIN, STALL_S, Holder, ResponseMemory
 

@@ -1,4 +1,4 @@
-"""Which members get a CORRUPT alarm when hashes differ."""
+"""Tests which members get a CORRUPT alarm when the members' hashes differ."""
 
 import pytest
 

@@ -1,4 +1,7 @@
-"""Tests the rate limit of a state copy: slow under light load, but complete before the log grows past its bound."""
+"""Tests the rate limit for copying the leader's state for a snapshot.
+
+The copy is slow under light load, but must be complete before the log outgrows its size limit.
+"""
 
 import asyncio
 from pathlib import Path

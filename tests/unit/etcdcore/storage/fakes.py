@@ -19,7 +19,7 @@ WAIT_TIMEOUT_S: Final = 120.0
 
 
 class FaultyFileOps(FileOps):
-    """Real file operations that can simulate a full disk, fail by operation name, or block until a gate is set."""
+    """Real file operations that can simulate a full disk, fail by operation name, or block until released."""
 
     is_gil_free: ClassVar[bool] = False
     """If True, the WAL is written without the GIL, as in the compiled build on Linux."""
@@ -146,7 +146,7 @@ class FaultyFileOps(FileOps):
 
 
 def _fake_library(ops: FaultyFileOps) -> WriteLibrary:
-    """Returns a Python version of gil_free_writes.c that writes through `ops`, and so has its faults."""
+    """Returns a Python version of gil_free_writes.c. It writes through `ops`, so the faults of `ops` apply to it."""
     requests: SimpleQueue[tuple[int, bytes, int]] = SimpleQueue()
 
     def send_request(_: int, descriptor: int, data: bytes, size: int, offset: int) -> int:
@@ -181,7 +181,7 @@ def hard_state(term: int, vote: int, commit: int) -> HardState:
 
 
 def persist(wal: Wal, group: WalGroup) -> None:
-    """Writes a group synchronously, as the writer thread does."""
+    """Writes a batch of WAL records synchronously, as the WAL's writer thread does."""
     for write in group.writes:
         wal.files.write(write, b"".join(write.parts))
     if group.obsolete_segments:
@@ -189,7 +189,7 @@ def persist(wal: Wal, group: WalGroup) -> None:
 
 
 def append(wal: Wal, *entries: Entry, state: HardState | None = None) -> None:
-    """Appends the entries and the hard state as one group."""
+    """Appends the entries and the HardState to the WAL in one write."""
     group = WalGroup()
     wal.encode_entries(group, entries)
     if state is not None:

@@ -363,7 +363,10 @@ def test_a_rewrite_keeps_committed_data_and_frees_space(tmp_path: Path) -> None:
 
 
 def test_a_machine_crash_between_the_steps_of_a_swap_loses_nothing(tmp_path: Path) -> None:
-    """The synced-state file is removed and the new data file is not yet renamed, so the old one must be intact."""
+    """The crash comes after the synced-state file is removed and before the new data file is renamed.
+
+    The old data file must still be usable then.
+    """
     engine = LmdbEngine(str(tmp_path))
     engine.put(META, b"a", b"1")
     engine.commit()

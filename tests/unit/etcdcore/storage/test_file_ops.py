@@ -69,7 +69,7 @@ def test_allocated_space_has_disk_blocks_and_reads_as_zeros(tmp_path: Path) -> N
 
 
 def test_a_cleared_file_keeps_its_length_and_blocks_and_holds_only_zeros(tmp_path: Path) -> None:
-    """The file is longer than one write of `clear`, and not a multiple of it."""
+    """The file's length is greater than the size of one write by `clear`, and is not a multiple of that size."""
     ops = OsFileOps()
     length = 2 * CLEAR_BYTES + 12_345
     (tmp_path / "file").write_bytes(b"x" * length)

@@ -1,4 +1,4 @@
-"""Tests a process crash or power failure at each step of replacing an engine with its successor."""
+"""Tests a process crash or a power failure at each step of replacing one LMDB database with a new one."""
 
 from pathlib import Path
 
@@ -13,7 +13,7 @@ STEPS = 8
 
 
 def _finished(path: Path, ops: CrashingFileOps) -> LmdbEngine:
-    """Returns an engine with the value `old`, whose finished successor has the value `new`."""
+    """Returns an engine with the value `old`. Its replacement, with the value `new`, is written but not yet in use."""
     engine = LmdbEngine(str(path), file_ops=ops)
     engine.put(META, b"a", b"old")
     engine.commit()

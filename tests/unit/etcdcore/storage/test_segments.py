@@ -114,7 +114,10 @@ def fill(directory: Path, segment: SegmentName, length: int = SEGMENT_BYTES) -> 
 
 
 def test_one_dropped_segment_is_zeroed_and_recycled_as_the_next(tmp_path: Path) -> None:
-    """Its rename is synced before it is zeroed. A segment of another size, and any further one, is deleted."""
+    """The recycled file is zeroed only after its rename is synced.
+
+    A dropped segment is deleted instead if it has another size, or if a recycled file already exists.
+    """
     ops = FaultyFileOps()
     files = open_first(tmp_path, ops)
     fill(tmp_path, name(1, 1), SEGMENT_BYTES + 1)
@@ -155,7 +158,7 @@ class RemovalBetween(FaultyFileOps):
 
 
 def test_a_concurrent_drop_does_not_replace_the_recycled_segment_that_is_being_taken(tmp_path: Path) -> None:
-    """Dropping and reserving run in different threads. The test runs one in the middle of the other."""
+    """One thread removes old segments while another preallocates the next segment. The test interleaves the two."""
     ops = RemovalBetween()
     files = open_first(tmp_path, ops)
     inode = fill(tmp_path, name(1, 1))

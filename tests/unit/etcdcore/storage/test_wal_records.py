@@ -17,7 +17,7 @@ GROUPS = [[10, 0, 33], [5], [700, 20, 1500, 40], [1]]
 
 
 def write_groups(groups: list[list[int]]) -> tuple[bytes, list[int]]:
-    """Encodes groups with the given body sizes, and returns the segment's bytes and the offset of each record."""
+    """Encodes batches of WAL records with these body sizes. Returns the segment's bytes and each record's offset."""
     chain = RecordChain(SEED, 0, 0)
     parts: list[bytes] = []
     offsets: list[int] = []

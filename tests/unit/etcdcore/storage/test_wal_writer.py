@@ -33,7 +33,7 @@ def is_gil_free(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch)
 
 
 class Harness:
-    """A WAL writer on faulty file operations. Records the durable tokens and the events that the writer reports."""
+    """A WAL writer on file operations that can fail. Records the writer's events and the writes reported as durable."""
 
     def __init__(self, directory: Path, ops: FaultyFileOps) -> None:
         self.directory: Final = directory
@@ -166,7 +166,10 @@ def test_records_without_sync_appended_during_a_write_are_reported_with_it(tmp_p
 
 
 def test_records_without_sync_appended_during_a_reservation_are_reported(tmp_path: Path) -> None:
-    """The thread is reserving a segment after its last write, so no later write would report the token."""
+    """The writer thread is preallocating a segment when the record is appended.
+
+    No later write follows, so the thread has to report the record without one.
+    """
 
     async def scenario(harness: Harness) -> None:
         harness.append(1)
@@ -437,7 +440,7 @@ asyncio.run(main())
 
 
 class KilledWriter:
-    """A log written by child processes that are killed one after another. They retain the last `kept` entries."""
+    """A WAL whose writing process is repeatedly killed and restarted. The WAL retains the last `kept` entries."""
 
     def __init__(self, directory: Path, kept: int, segment_bytes: int) -> None:
         self._directory: Final = directory

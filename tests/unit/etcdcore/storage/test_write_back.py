@@ -1,4 +1,4 @@
-"""Tests that a file is written back in pieces with pauses between them, and that failures are reported."""
+"""Tests that a file's dirty pages are flushed in pieces with pauses between them, and that failures are reported."""
 
 import ctypes
 import errno

@@ -1,4 +1,4 @@
-"""Which clients a port's TLS accepts, tested with in-memory handshakes."""
+"""Tests which clients a TLS port accepts, using in-memory handshakes."""
 
 import ssl
 from dataclasses import replace
@@ -59,7 +59,7 @@ def test_a_server_certificate_is_enough_for_clients_without_one(authority: Autho
 
 
 def test_a_certificate_that_changes_is_shown_in_the_next_handshake(authority: Authority) -> None:
-    """etcd re-reads certificates at each handshake, TestTLSReload."""
+    """etcd also reads the certificate files again at each handshake. Source: etcd's TestTLSReload."""
     first = authority.issue("server")
     tls = ServerTls(_config(first))
     assert _shown_serial(_handshake(tls, _client(authority))[0]) == first.serial
@@ -76,7 +76,7 @@ def test_a_certificate_half_written_leaves_the_last_one_in_use(authority: Author
 
 @pytest.mark.parametrize("setting", ["client_cert_auth", "trusted_ca_file"])
 def test_a_client_shows_a_certificate_of_the_authority_or_is_refused(authority: Authority, setting: str) -> None:
-    """As in etcd a CA file alone asks for certificates too; without one the system's authorities count."""
+    """As in etcd, a trusted CA file makes client certificates mandatory even without --client-cert-auth."""
     config = replace(_config(authority.issue("server")), trusted_ca_file=authority.ca_file)
     tls = ServerTls(replace(config, client_cert_auth=setting == "client_cert_auth"))
     with pytest.raises(ssl.SSLError, match="PEER_DID_NOT_RETURN_A_CERTIFICATE"):

@@ -1,4 +1,4 @@
-"""The TLS alert for a refused client is captured."""
+"""Tests that the TLS alert is captured when the handshake with a client fails."""
 
 import ssl
 from pathlib import Path

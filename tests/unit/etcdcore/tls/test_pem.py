@@ -37,7 +37,7 @@ CASES = [*(("root", form) for form in SAVED_AS), ("intermediate", "plain"), ("in
 
 
 def files_of(folder, issuer, form="plain"):
-    """Writes a CA file with the issuer alone, a certificate and its key."""
+    """Writes a CA file that holds only the issuer, a certificate and a private key, and returns the three paths."""
     root = Authority(folder / "root", "root")
     authority = root if issuer == "root" else Authority(folder / "intermediate", "intermediate", root)
     pair = authority.issue("own", "own")

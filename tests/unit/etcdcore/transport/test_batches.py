@@ -1,4 +1,4 @@
-"""Tests that Raft messages are encoded into the right lane of a peer's outbox."""
+"""Tests that each Raft message is encoded into the right send queue for its peer: the urgent or the bulk queue."""
 
 from etcdcore.raft.encoding import decode_message
 from etcdcore.raft.messages import MSG_APPEND, MSG_HEARTBEAT, Entry, Message

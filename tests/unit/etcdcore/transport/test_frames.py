@@ -1,4 +1,4 @@
-"""Tests the framing between members: each lane keeps its order, and urgent records overtake bulk records."""
+"""Tests the framing between members. Urgent records overtake bulk records, and each kind keeps its own order."""
 
 import random
 

@@ -1,4 +1,4 @@
-"""Tests the peer handshake: which peers a member accepts, and the reason that it gives the others."""
+"""Tests the handshake between members: which peers a member accepts, and which reason a rejected peer is given."""
 
 from dataclasses import replace
 

@@ -13,7 +13,7 @@ class Owner(LinkOwner):
 
 @on_loop
 async def test_a_connection_closes_silently_after_the_wait_for_its_answer_is_cancelled() -> None:
-    """This happens when the member stops before the peer has answered its hello."""
+    """The wait is cancelled when the member stops before the peer has answered the handshake."""
     link = OutgoingLink(Owner(), Hello(1, 2, 3, 4, 5, ()), PeerCounts())
     async with asyncio.TaskGroup() as group:
 

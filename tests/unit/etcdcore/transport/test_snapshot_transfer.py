@@ -1,4 +1,4 @@
-"""Tests how a snapshot connection is handed over after the hello, and how it ends when the peer dies."""
+"""Tests how a connection begins to carry a snapshot after the handshake, and how a transfer ends if the peer dies."""
 
 import asyncio
 import socket
@@ -23,13 +23,13 @@ STATUS_FINE = bytes(13)
 
 @pytest.fixture(autouse=True)
 def _without_timeouts(monkeypatch):
-    """Raises the timeouts, so that a transfer that relies on one fails the test."""
+    """Makes the timeouts very long, so that the test fails if a transfer can only end by a timeout."""
     monkeypatch.setattr(snapshot_transfer, "STALL_TIMEOUT_S", 3600)
     monkeypatch.setattr(snapshot_transfer, "FINISH_TIMEOUT_S", 3600)
 
 
 class Store(SnapshotPort, SnapshotSource, SnapshotSink):
-    """Sends and receives a small state. Its `finish` waits for `may_finish`."""
+    """A fake store that sends and receives a small snapshot. `finish` blocks until `may_finish` is set."""
 
     message = MESSAGE
     offset = 0
@@ -59,7 +59,10 @@ class Store(SnapshotPort, SnapshotSource, SnapshotSink):
 
 
 async def _accept_snapshot(receiver, stack):
-    """Gives the receiver a connection and its hello. Returns both ends, before the loop has run anything else."""
+    """Passes a new connection and its handshake message to the receiver.
+
+    Returns both ends of the connection before the event loop has run anything else.
+    """
     near, far = socket.socketpair()
     reader, writer = await asyncio.open_connection(sock=far)
     transport, _ = await asyncio.get_running_loop().connect_accepted_socket(asyncio.Protocol, near)
@@ -71,7 +74,7 @@ async def _accept_snapshot(receiver, stack):
 
 @on_loop
 async def test_data_that_follows_the_hello_at_once_belongs_to_the_snapshot():
-    """Over TLS the hello may be read in a callback, and the socket is then polled before a new task takes a step."""
+    """Over TLS, snapshot data can arrive after the handshake message is read and before the receiving task starts."""
     receiver = Endpoint(2, snapshots=Store())
     async with receiver.served(), AsyncExitStack() as stack:
         transport, reader = await _accept_snapshot(receiver, stack)
@@ -94,7 +97,7 @@ async def test_a_connection_that_ends_right_after_its_hello_ends_the_transfer():
 
 @on_loop
 async def test_a_sender_gives_up_at_once_on_a_receiver_that_answers_the_hello_twice():
-    """Members of release 501a52c may do that."""
+    """A member of release 501a52c may answer the handshake twice."""
 
     async def answer(reader, writer):
         hello = await reader.read(4096)

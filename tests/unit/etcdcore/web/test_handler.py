@@ -116,7 +116,6 @@ def test_the_debug_variables_are_json() -> None:
 
 
 def test_a_handlers_tasks_belong_to_the_servers_task_group() -> None:
-    """No task is left when the server's task group ends."""
 
     async def script(handler: WebHandler) -> None:
         before = asyncio.all_tasks()

@@ -1,4 +1,4 @@
-"""Source: docs/etcd-api.md#health; the bodies are etcd 3.6.16's."""
+"""Tests the HTTP health endpoints. The expected bodies are those of etcd 3.6.16 (docs/etcd-api.md#health)."""
 
 import pytest
 

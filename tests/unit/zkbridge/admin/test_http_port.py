@@ -12,7 +12,7 @@ TIMEOUT_S = 30.0
 
 
 class Examples(Pages):
-    """`/long` is 32 MB, `/broken` fails, and any other path echoes the request."""
+    """Pages for the tests: `/long` returns 32 MB, `/broken` fails, and any other path echoes the request."""
 
     def __init__(self) -> None:
         self.made = 0
@@ -175,7 +175,7 @@ def test_garbage_ends_only_its_own_connection() -> None:
 
 
 async def closed(reader: asyncio.StreamReader) -> bool:
-    """Waits for the end of the connection."""
+    """Waits until the server closes the connection."""
     try:
         while await reader.read(65536):
             pass

@@ -14,7 +14,7 @@ def check(path: Path, *arguments: str, **environment: str) -> Result:
 
 @pytest.fixture
 def path(tmp_path: Path) -> Path:
-    """The path of a valid zoo.cfg."""
+    """Returns the path of a valid zoo.cfg."""
     path = tmp_path / "zoo.cfg"
     path.write_text(f"dataDir={tmp_path / 'data'}\nclientPort=1\ntickTime=5\n")
     return path

@@ -93,7 +93,7 @@ def test_an_older_image_s_port_is_taken() -> None:
 
 
 def _served(environment, mounted=None):
-    """The configuration of the `zkbridge serve` that the image starts."""
+    """Returns the configuration with which the container image would start `zkbridge serve`."""
     start = plan(SERVER, environment, mounted)
     return load_config({"config": image._in_memory(start.config)}, environment)
 
@@ -202,7 +202,8 @@ def test_an_unusable_directory_is_reported_with_a_remedy(number: int, remedy: st
 def test_the_data_directory_gets_its_id_once_and_nothing_else(tmp_path: Path) -> None:
     folder = tmp_path / "data"
     folder.mkdir()
-    if os.geteuid() != 0:  # root hands the directory over and gives up its rights, which no test process may
+    # As root, the entry point would chown the directory and drop its privileges, which a test must not do.
+    if os.geteuid() != 0:
         image._prepare(Start((), "", "4", str(folder)))
         image._prepare(Start((), "", "5", str(folder)))
         assert [path.name for path in folder.iterdir()] == ["myid"]
@@ -211,7 +212,7 @@ def test_the_data_directory_gets_its_id_once_and_nothing_else(tmp_path: Path) ->
 
 @pytest.fixture
 def answering() -> Iterator[int]:
-    """A port that answers `srvr` once."""
+    """Yields a port that answers the four-letter word `srvr` once."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
 
         def answer() -> None:

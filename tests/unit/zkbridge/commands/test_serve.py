@@ -1,4 +1,4 @@
-"""`zkbridge serve` up to the point where the server would start."""
+"""Tests `zkbridge serve` up to the point where the server would start."""
 
 import re
 from pathlib import Path
@@ -17,7 +17,7 @@ def run(*arguments: str, **environment: str) -> Result:
 
 @pytest.fixture
 def empty_file(tmp_path: Path) -> str:
-    """The path of a zoo.cfg without a data directory, with which no server can start."""
+    """Returns the path of a zoo.cfg that has no dataDir, so that no server can start with it."""
     path = tmp_path / "zoo.cfg"
     path.write_text("clientPort=0\n")
     return str(path)

@@ -9,7 +9,7 @@ HERE = ("ip", "::1")
 
 
 def test_each_request_has_the_ids_of_its_own_client() -> None:
-    """The previous request's credentials are reused only if their bytes are identical."""
+    """The decoder reuses the previous request's credentials, but only if the encoded credentials are identical."""
     clients = [
         Credentials((HERE,)),
         Credentials((HERE,)),

@@ -1,4 +1,4 @@
-"""Encoding and decoding of the notes that describe the writer's transactions."""
+"""Tests the encoding of the metadata that the leader attaches to each transaction for the other servers."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The external committer's guards, and which plans it submits at once or delays."""
+"""Tests how writes are committed to an external etcd: the compares that each write gets, and which writes must wait."""
 
 from tests.simulation.external.store import SharedStore, StepBackend
 from zkbridge import opcodes
@@ -23,7 +23,7 @@ OPEN = [ACL(31, Id("world", "anyone"))]
 
 
 class Write(PendingWrite):
-    """Records the notifications that it receives."""
+    """A pending write that records the notifications that it receives."""
 
     def __init__(self, calls: list[str], name: str) -> None:
         self._calls = calls
@@ -57,7 +57,7 @@ class Recorder(StepBackend):
 
 
 class Submitted:
-    """A committer together with the writes that it has submitted."""
+    """The component that commits writes to an external etcd, together with a record of the writes that it has sent."""
 
     def __init__(self) -> None:
         self.replica = Replica()
@@ -127,7 +127,7 @@ def test_creates_under_one_parent_are_serialized_and_others_are_sent_at_once() -
 
 def test_requests_that_wait_for_a_key_keep_their_order() -> None:
     class Eager(Write):
-        """Submits its create again as soon as it may."""
+        """A pending write that submits its create again as soon as it may retry."""
 
         def plan_again(self) -> None:
             create(self._name)
@@ -162,7 +162,10 @@ def test_a_lost_race_concerns_one_plan() -> None:
 
 
 def test_a_znode_is_not_recreated_while_a_write_to_its_predecessor_is_undecided() -> None:
-    """Another bridge has deleted it, which the replica shows before the store has refused the write."""
+    """Another server has deleted the znode while this server's setData is in flight.
+
+    The in-memory tree shows the deletion before etcd has rejected the setData.
+    """
     store = Submitted()
     store.apply(store.create("/a"))
     store.apply(store.create("/a/b"))

@@ -1,4 +1,7 @@
-"""The ordered committer on a store that the test steps. Source: docs/design.md#writes-in-flight."""
+"""Tests how writes are committed to the embedded store. The test decides when the store applies each write.
+
+Source: docs/design.md#writes-in-flight.
+"""
 
 import pytest
 
@@ -15,7 +18,7 @@ SESSION_KEY = b"/zk/s1"
 
 
 class Write(PendingWrite):
-    """Records the notifications that it receives."""
+    """A pending write that records the notifications that it receives."""
 
     def __init__(self, committer: OrderedCommitter, calls: list[str]) -> None:
         self._committer = committer
@@ -36,7 +39,10 @@ class Write(PendingWrite):
 
 
 class Writer(RevisionSink):
-    """Passes the store's outcomes to the committer. `calls` lists the notifications that the writes receive."""
+    """Passes the store's result for each write to the `OrderedCommitter` under test.
+
+    `calls` lists the notifications that the pending writes receive.
+    """
 
     def __init__(self) -> None:
         self.backend = MemoryBackend(is_automatic=False)
@@ -117,7 +123,7 @@ def test_a_plan_of_a_closed_session_fails_all_later_plans_which_succeed_when_res
     behind = writer.submit()
     writer.backend.apply_one()
     writer.backend.apply_one()
-    assert not writer.committer.can_submit  # behind is still in flight and shows on the overlay
+    assert not writer.committer.can_submit  # `behind` is still in flight, so new writes still see its effect.
     writer.backend.apply_all()
     assert writer.applied == [before]
     # Both writes are refused before the first is planned again.
@@ -155,7 +161,10 @@ def test_after_a_drop_nothing_is_submitted_until_all_in_flight_are_decided(write
 def test_a_writer_recovers_after_some_plans_were_refused_and_others_dropped(
     writer: Writer, is_dropped_first: bool
 ) -> None:
-    """A deposed member refuses the writes that it has not sent, and a snapshot may hide the outcomes of the others."""
+    """A deposed leader refuses the writes that it has not sent yet.
+
+    The writes that it has sent are dropped with an unknown outcome if a snapshot replaces their log entries.
+    """
     first, second = writer.submit(), writer.submit()
     dropped, refused = (first, second) if is_dropped_first else (second, first)
     for plan in (first, second):

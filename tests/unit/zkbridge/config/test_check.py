@@ -64,7 +64,7 @@ def test_the_last_line_summarizes_the_server() -> None:
 
 
 def test_errors_of_no_single_line_follow_the_rows() -> None:
-    """Such errors concern several lines together, or a missing line."""
+    """These errors concern a combination of lines, or a missing line."""
     found = report("tickTime=5\nserver.1=h:1:2\nserver.2=h:1:2")
     assert found.config is None
     assert [text.split(";")[0] for text in found.further] == [

@@ -230,7 +230,7 @@ ADMIN = AdminSettings()
     ],
 )
 def test_the_file_can_enable_the_admin_server(lines: str, expected: AdminSettings | None) -> None:
-    """Source: ZooKeeper AdminServerFactory, JettyAdminServer; only the word `false` turns it off there too."""
+    """As in ZooKeeper, only the word `false` disables the AdminServer. Source: AdminServerFactory, JettyAdminServer."""
     assert config_of(f"clientPort=1\n{lines}").admin == expected
 
 
@@ -319,7 +319,7 @@ def test_datadir_autocreate_false_requires_an_existing_directory(tmp_path: Path)
 
 
 def test_db_autocreate_false_requires_a_store_or_the_initialize_file(tmp_path: Path) -> None:
-    """ZooKeeper starts in this case and serves no client. zkbridge refuses to start and gives the reason."""
+    """Without either, ZooKeeper starts but serves no client. zkbridge refuses to start and gives the reason."""
     text = f"clientPort=1\ndb.autocreate=false\ndataDir={tmp_path}"
     assert "db.autocreate: false, and" in errors_of(text)
     (tmp_path / "initialize").touch()
@@ -502,7 +502,7 @@ def test_a_dynamic_file_holds_members_and_nothing_else(
 
 @pytest.mark.parametrize("key", ["datadir.autocreate", "db.autocreate"])
 def test_autocreate_yes_allows_a_new_data_directory(key: str, tmp_path: Path) -> None:
-    """Release 7274204 started with these lines."""
+    """Release 7274204 accepted these configuration lines, so they must keep working."""
     path = tmp_path / "zoo.cfg"
     path.write_text(f"clientPort=1\n{key}=yes\ndataDir={tmp_path}/new\n")
     assert load_config({"config": str(path)}).data_dir == tmp_path / "new"

@@ -1,4 +1,4 @@
-"""The server enforces each access restriction or refuses to start, whatever the restriction's source."""
+"""Tests that the server enforces each configured access restriction or refuses to start, wherever it is configured."""
 
 import pytest
 

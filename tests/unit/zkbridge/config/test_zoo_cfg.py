@@ -56,7 +56,7 @@ SAMPLES = {
 
 @pytest.mark.parametrize("key", KEYS, ids=lambda key: key.name)
 def test_each_key_has_its_declared_outcome(key: ZooKey) -> None:
-    """With a value that ZooKeeper accepts, a key has exactly one outcome."""
+    """Given a value that ZooKeeper accepts, each key works, has no effect, is ignored with a warning, or is refused."""
     name = key.name[:-1] + "1" if key.name.endswith((".N", ".*")) else key.name
     value = key.choices[0] if key.choices else SAMPLES.get(key.kind, "v")
     cfg = read_zoo_cfg(f"{name}={value}")

@@ -1,4 +1,4 @@
-"""Tests loading the replica and applying foreign revisions."""
+"""Tests loading the in-memory tree from the store, and applying revisions that this server did not write."""
 
 import pytest
 
@@ -26,7 +26,10 @@ from zkbridge.tree.replica import Replica
 
 
 def lease_ended(world: World) -> tuple[list[Change], list[str]]:
-    """Expires the session's lease in the store and applies the events. Returns the changes and the stale parents."""
+    """Expires the session's lease in the store, and applies the resulting events to the in-memory tree.
+
+    Returns the tree changes, and the parents whose stored child metadata is now out of date.
+    """
     store = world.store
     store.revision += 1
     keys = [key for key, record in store.records.items() if record.lease == SESSION]
@@ -111,7 +114,10 @@ def test_keys_outside_the_tree_are_ignored() -> None:
 @pytest.mark.parametrize("name", [b"new/n/a", b"config", b"staging/format", b"seed", b"n", b"n\xff", b"other"])
 @pytest.mark.parametrize("value", [b"", b"hello"])
 def test_a_key_that_only_begins_like_one_of_the_trees_is_left_alone(name: bytes, value: bytes) -> None:
-    """The loader and a reload must skip it too, since another tree may be stored below /zk/new/ or /zk/staging/."""
+    """A key such as /zk/new/n/a resembles the tree's keys, such as /zk/n/a, but may belong to another tree.
+
+    Such a key must be ignored in a watch event, in the initial load and in a reload.
+    """
     event = StoreEvent(True, b"/zk/" + name, value, 5, 5, 0)
     assert changes_from_events([event], Replica(), KEYSPACE) == []
     loader = ReplicaLoader(Replica(), KEYSPACE)

@@ -1,4 +1,4 @@
-"""The keys of a tree. Source: docs/format.md#the-keyspace."""
+"""Tests the etcd keys under which a tree is stored. Source: docs/format.md#the-keyspace."""
 
 from zkbridge.keyspace.keys import Keyspace, session_id_of
 

@@ -1,4 +1,7 @@
-"""multi: at most one operation for each key, a result for each operation. Source: docs/zookeeper-protocol.md#multi."""
+"""Tests that a multi becomes at most one etcd operation for each key, and has a result for each of its operations.
+
+Source: docs/zookeeper-protocol.md#multi.
+"""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Tests the member list that a reconfig requests, and how /zookeeper/config shows it on every replica."""
+"""Tests the member list that a reconfig requests, and how /zookeeper/config shows that list on every server."""
 
 import pytest
 

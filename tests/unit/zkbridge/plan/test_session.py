@@ -1,4 +1,4 @@
-"""Tests the plans that open, update and close a session. Source: docs/zookeeper-protocol.md#sessions."""
+"""Tests the etcd operations that open, update and close a session. Source: docs/zookeeper-protocol.md#sessions."""
 
 from tests.property.plan.world import KEYSPACE
 from tests.unit.zkbridge.plan.worlds import SESSION, World, create

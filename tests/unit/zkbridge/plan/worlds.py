@@ -1,4 +1,4 @@
-"""The fixture of the planning tests: a writer over an empty store, with shorthands for requests."""
+"""A fixture that translates ZooKeeper writes into etcd operations on an empty store, with shorthands for requests."""
 
 from tests.property.plan.world import KEYSPACE, Writer
 from zkbridge.jute.multi import MultiOperation, MultiRequest
@@ -22,7 +22,7 @@ Outcome = Plan | FailedMulti | int
 
 
 class World(Writer):
-    """A writer with one open session. It applies each planned request at once unless `hold` is set."""
+    """A store and its in-memory trees, with one open session. Each request is applied at once unless `hold` is set."""
 
     def __init__(self, credentials: Credentials = STRANGER, is_ttl_enabled: bool = True) -> None:
         super().__init__()
@@ -68,6 +68,6 @@ def create(path: str | None, data: bytes | None = b"", flags: int = 0, opcode: i
 
 
 def path_of(outcome: Outcome) -> str:
-    """Returns the path that a planned create produced."""
+    """Returns the path of the znode that a successful create request produced."""
     assert isinstance(outcome, Plan), outcome
     return outcome.touched[0].path

@@ -1,4 +1,7 @@
-"""zkbridge.protocol.connection. Source: ZooKeeper NIOServerCnxn.readLength; docs/zookeeper-protocol.md."""
+"""Tests how a client's bytes are split into frames and four-letter words.
+
+Sources: ZooKeeper NIOServerCnxn.readLength, docs/zookeeper-protocol.md.
+"""
 
 import pytest
 
@@ -9,7 +12,7 @@ FRAME = b"\x00\x00\x00\x03abc"
 
 
 def word_of(stream: ClientStream) -> str | None:
-    """Returns the word through a call, so that a type checker does not narrow it."""
+    """Returns the stream's four-letter word. The call keeps a type checker from narrowing the attribute's type."""
     return stream.four_letter_word
 
 

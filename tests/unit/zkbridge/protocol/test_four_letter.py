@@ -27,7 +27,7 @@ for time_ms in (0, 0, 0, 1):
 
 
 class FixedStatus(FourLetterStatus):
-    """A server with two clients, one of them with an ephemeral."""
+    """The fixed status of a server with two clients, one of which has an ephemeral."""
 
     def __init__(self) -> None:
         self.serving = True
@@ -154,7 +154,7 @@ def test_conf_has_zookeepers_lines() -> None:
 
 
 def test_envi_gives_the_version_early_enough_for_kazoo() -> None:
-    """kazoo reads three numbers behind zookeeper.version= in its first 8 KiB."""
+    """kazoo expects three numbers after `zookeeper.version=` in the first 8 KiB of the response."""
     text = answer("envi")
     assert text.startswith("Environment:\nzookeeper.version=3.9.")
     assert re.match(r"Environment:\nzookeeper\.version=(\d+)\.(\d+)\.(\d+)-", text)
@@ -192,7 +192,7 @@ def test_mntr_begins_with_version_and_state_and_prints_doubles_as_java_does() ->
 
 
 def test_mntr_prints_integers_where_zookeeper_does() -> None:
-    """Telegraf makes strings of numbers with a point where it expects none."""
+    """If a value that Telegraf expects to be an integer has a decimal point, Telegraf stores the value as a string."""
     values = dict(line.split("\t") for line in answer("mntr").splitlines())
     shown = {key.removeprefix("zk_"): value for key, value in values.items() if key.endswith("_fsynctime")}
     assert shown == {

@@ -1,4 +1,4 @@
-"""Each kind of metric in `mntr` and for Prometheus. Source: ZooKeeper PrometheusMetricsProvider."""
+"""Tests how each kind of metric appears in `mntr` and for Prometheus. Source: ZooKeeper PrometheusMetricsProvider."""
 
 from etcdcore.prometheus import render
 from zkbridge.protocol.monitor import COUNTER, Metric, Number, SummaryMetric, SummarySet, gauge

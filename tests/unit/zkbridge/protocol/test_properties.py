@@ -1,4 +1,4 @@
-"""Java's properties syntax."""
+"""Tests the parser of Java's properties files."""
 
 import pytest
 

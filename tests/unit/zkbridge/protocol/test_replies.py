@@ -1,4 +1,4 @@
-"""zkbridge.protocol.replies. The expected bytes were observed on ZooKeeper 3.9.4."""
+"""Tests the encoding of replies. The expected bytes were observed on ZooKeeper 3.9.4."""
 
 from zkbridge.protocol.replies import (
     ReplyEncoder,

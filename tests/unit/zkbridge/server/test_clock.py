@@ -25,7 +25,7 @@ WALL_CLOCKS_OF_THE_CORE: Final = {
     "certificates.py",  # the validity period of a self-signed certificate
 }
 WALL_CLOCK_TAKERS: Final = {"PlanContext", "server_context", "SessionIds"}
-"""The calls that may receive the wall-clock time: for the timestamps of znodes, and for session ids."""
+"""The functions that may be given the wall-clock time. They need it for znode timestamps and session ids."""
 
 
 def _sources(root: Path) -> list[Path]:

@@ -1,4 +1,4 @@
-"""How the feed handles snapshots, foreign writes, expired leases and dropped commands."""
+"""Tests how a server follows its store through snapshots, writes by etcd clients, expired leases and dropped writes."""
 
 import asyncio
 from pathlib import Path
@@ -27,7 +27,7 @@ def znode(path: str, revision: int) -> StoreEvent:
 
 
 def test_a_snapshot_that_comes_while_the_tree_is_loaded_is_compared_with_the_whole_tree(tmp_path: Path) -> None:
-    """Pages that are loaded later contain znodes that the snapshot lacks."""
+    """The initial load reads an older revision, so its remaining pages may contain znodes that the snapshot lacks."""
 
     async def main() -> None:
         bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), MemoryBackend()))
@@ -59,7 +59,7 @@ def test_the_first_foreign_key_is_logged_and_its_revision_counts(tmp_path: Path)
 
 
 def test_no_session_ends_with_its_lease_while_the_tree_is_loaded(tmp_path: Path) -> None:
-    """Loading a large tree can outlast a lease, and no client can renew it meanwhile."""
+    """Loading a large tree can take longer than a lease's TTL, and no client can renew its session during the load."""
 
     async def main() -> None:
         bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), MemoryBackend()))
@@ -71,7 +71,7 @@ def test_no_session_ends_with_its_lease_while_the_tree_is_loaded(tmp_path: Path)
 
 
 def test_an_unreadable_key_is_skipped_when_the_tree_is_reloaded(tmp_path: Path) -> None:
-    """An etcd client wrote the key. It would not stop the server as a single revision either."""
+    """An etcd client wrote the key. The server also ignores such a key when it arrives as an ordinary event."""
 
     async def main() -> None:
         bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), MemoryBackend()))
@@ -91,7 +91,7 @@ def test_an_unreadable_key_is_skipped_when_the_tree_is_reloaded(tmp_path: Path) 
 
 
 def test_znodes_from_a_snapshot_need_no_parent_repair(tmp_path: Path) -> None:
-    """Otherwise each would get a children key as soon as this server became the writer."""
+    """Otherwise the server would needlessly write child metadata for each of these znodes once it became the leader."""
 
     async def script(world: World) -> None:
         feed, backend = world.bridge.mode.feed, world.backend
@@ -108,7 +108,10 @@ def test_znodes_from_a_snapshot_need_no_parent_repair(tmp_path: Path) -> None:
 
 
 def test_a_take_over_that_a_busy_store_dropped_is_retried_after_progress(tmp_path: Path) -> None:
-    """Otherwise there would be no writer for as long as this member leads."""
+    """A server can write only after its take-over transaction is applied.
+
+    Without a retry, no server could write until the next leader change.
+    """
 
     async def main() -> None:
         backend = MemoryBackend(is_automatic=False)

@@ -24,12 +24,12 @@ async def test_the_load_restarts_when_its_revision_is_compacted(tmp_path: Path) 
     bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), backend))
 
     def begins() -> None:
-        """Applies writes of another server."""
+        """Simulates another server that creates three znodes."""
         for revision, path in enumerate(("/a", "/b", "/c"), 2):
             backend.put(znode(path, revision))
 
     def goes_on() -> None:
-        """Makes the revision that is being read unavailable."""
+        """Simulates further writes that happen while the tree is being loaded."""
         backend.delete(KEYSPACE.znode_key("/a"))
         backend.put(znode("/d", 6))
 

@@ -1,4 +1,4 @@
-"""A slow start is a warning; only a write that failed makes it an error."""
+"""Tests that a slow start is logged as a warning, and as an error only if a write has failed."""
 
 from zkbridge.server.start_report import report_wait
 

@@ -17,7 +17,7 @@ def test_the_namespace_is_the_first_name_of_a_path() -> None:
 
 
 def test_namespaces_past_the_bound_are_counted_as_one() -> None:
-    """Clients choose the names of znodes."""
+    """A namespace is the name of a top-level znode. Clients choose these names, so their number needs a limit."""
     namespaces = Namespaces()
     for number in range(NAMESPACES_MAX + 5):
         namespaces.record(f"/n{number}", 0)

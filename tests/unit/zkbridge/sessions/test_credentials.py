@@ -62,7 +62,7 @@ def test_several_users_may_be_held_and_repeats_are_harmless() -> None:
 
 
 def test_ids_are_in_the_order_of_zookeepers_hash_map() -> None:
-    """Observed on ZooKeeper 3.9.4: what `auth` expands to after these, in this order."""
+    """The expected order is that of the entries into which ZooKeeper 3.9.4 expands an `auth` ACL after these logins."""
     credentials: Credentials | None = initial_credentials(HOST, AuthRules())
     for user in (b"eve:eve", b"u1:u1", b"carol:carol", b"u3:u3", b"alice:alice"):
         assert credentials is not None
@@ -115,7 +115,7 @@ def test_skip_acl_passes_every_check_without_an_id() -> None:
 
 
 def test_authentication_leaves_the_credentials_of_earlier_requests_alone() -> None:
-    """A request uses the ids that the connection had when it was received."""
+    """A request is checked with the identities that its connection had when the request was received."""
     rules = AuthRules()
     before = initial_credentials(HOST, rules)
     authenticate(before, "digest", b"joe:1", HOST, rules)

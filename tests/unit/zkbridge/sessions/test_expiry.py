@@ -89,7 +89,9 @@ def test_an_idle_session_expires_between_its_timeout_and_one_tick_more(
 
 
 def test_a_poll_after_years_does_not_iterate_over_every_tick() -> None:
-    """This happens when a long-time follower becomes the leader. Iterating tick by tick would take hours."""
+    """The first poll comes late when a long-time follower becomes the leader. Iterating over every tick would take
+    hours.
+    """
     queue, one = ExpiryQueue(1, 0), session(4000)
     queue.touch(one, 0)
     years_ms = 10**12

@@ -4,7 +4,7 @@ from zkbridge.sessions.ids import SessionIds
 
 
 def test_ids_have_the_layout_that_zookeeper_gives_them() -> None:
-    """Seen on a standalone ZooKeeper: 0x100001bc3d20000, then …0001."""
+    """A standalone ZooKeeper issued 0x100001bc3d20000 and then 0x100001bc3d20001."""
     ids = SessionIds(1, 0x1BC3D2)
     assert [ids.next_id(), ids.next_id()] == [0x0100001BC3D20000, 0x0100001BC3D20001]
 

@@ -27,7 +27,7 @@ def table() -> SessionTable:
 
 
 def holder_of(session: Session) -> SessionHolder | None:
-    """Returns the holder through a call, so that a type checker does not narrow it."""
+    """Returns the session's connection. The call keeps a type checker from narrowing the attribute's type."""
     return session.holder
 
 

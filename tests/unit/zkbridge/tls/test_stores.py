@@ -89,7 +89,7 @@ def test_pkcs12_is_detected_by_its_content(tmp_path: Path, authority: Authority,
 def test_the_issuer_of_the_servers_certificate_is_not_implicitly_trusted(
     tmp_path: Path, authority: Authority, pair: Pair
 ) -> None:
-    """In a combined store, a certificate that keytool added as trusted appears in addition to the chain."""
+    """In a file that is both key store and trust store, only certificates outside the server's chain are trusted."""
     ca, other = ca_of(authority), ca_of(Authority(tmp_path / "other", "other"))
     both = StoreFile(TRUST, write_pkcs12(tmp_path / "b.p12", pair, ca, other), "secret")
     assert read_trust_store(both) == (other,)

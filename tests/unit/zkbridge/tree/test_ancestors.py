@@ -1,4 +1,4 @@
-"""Finding the watched or limited ancestors of a path."""
+"""Tests the search for those ancestors of a path that have a watch or a quota."""
 
 from zkbridge.tree.paths import ancestors_of_lengths
 

@@ -10,7 +10,7 @@ from zkbridge.tree.java_order import ORDERED_ITEMS_MAX, JavaHashSet, concurrent_
     [("", 0), ("a", 97), ("Aa", 2112), ("BB", 2112), ("polygenelubricants", 0x80000000), ("\U0001f600", 0x1B0D63)],
 )
 def test_hashes_are_those_of_java(text: str, code: int) -> None:
-    """The last one is a pair of surrogates in UTF-16."""
+    """The last case is a character that UTF-16 encodes as a surrogate pair."""
     assert string_hash(text) == code
 
 

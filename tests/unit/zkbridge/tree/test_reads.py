@@ -1,4 +1,4 @@
-"""Reads answer from the replica with ZooKeeper's bytes. Source: docs/zookeeper-protocol.md."""
+"""Tests that read requests get the same reply bytes as from ZooKeeper. Source: docs/zookeeper-protocol.md."""
 
 from tests.unit.zkbridge.plan.worlds import OPEN, STRANGER, USER, World
 from zkbridge.errors import MARSHALLING_ERROR, NO_AUTH, NO_NODE, OK

@@ -34,7 +34,10 @@ class RecordingWatcher(Watcher):
 
 @pytest.fixture
 def replica() -> Replica:
-    """/old at 1, /new at 2, /parent at 3 with a child at 4; /changed at 5, set at 6."""
+    """Returns a tree with /old, /new, /parent, /parent/child and /changed, created at zxids 1 to 5.
+
+    The data of /changed is set at zxid 6.
+    """
     replica = Replica()
     for revision, path in enumerate(("/old", "/new", "/parent", "/parent/child", "/changed"), start=1):
         replica.apply(revision, [ZnodeCreated(path, b"", OPEN_ACL, 0, 0)])

@@ -44,7 +44,7 @@ class RecordingWatcher(Watcher):
 
 
 class Bench:
-    """A replica and a table that follow the same changes."""
+    """An in-memory tree and a watch table that receive the same changes."""
 
     def __init__(self) -> None:
         self.replica = Replica()
@@ -207,7 +207,7 @@ def test_any_number_of_watches_on_path_and_ancestors_give_one_packet_per_event(b
 
 
 def test_a_one_shot_watch_beside_a_persistent_one_is_consumed_alone(bench: Bench) -> None:
-    """The 3.9 rule; 3.6 to 3.8 kept one mode only."""
+    """ZooKeeper 3.9 keeps both watches. Versions 3.6 to 3.8 kept only one watch mode for each connection and path."""
     bench.tree("/a")
     watcher = RecordingWatcher()
     bench.table.add_persistent("/a", watcher, False)
@@ -267,7 +267,7 @@ def test_a_child_event_is_filtered_by_the_parents_acl_and_a_delete_by_the_last_o
     stranger = RecordingWatcher()
     for path in ("/a", "/b"):
         bench.table.add_persistent(path, stranger, False)
-    bench.run(created("/a/x"))  # Open itself, under a parent that is not.
+    bench.run(created("/a/x"))  # The znode has an open ACL, but its parent does not.
     assert stranger.take() == []
     bench.run(created("/b/x", (AclEntry(WRITE, "world", "anyone"),)))
     assert stranger.take() == [(NODE_CHILDREN_CHANGED, "/b")]
@@ -334,7 +334,10 @@ def test_a_dropped_connection_receives_nothing_and_leaves_nothing(bench: Bench) 
 
 
 def test_counts_are_of_cells_in_zookeepers_two_tables(bench: Bench) -> None:
-    """A persistent watch counts in both tables. Several modes of one connection on one path count once per table."""
+    """ZooKeeper has one table for data watches and one for child watches, and a persistent watch counts in both.
+
+    Several watch modes of one connection on one path count once in each table.
+    """
     first, second = RecordingWatcher(), RecordingWatcher()
     bench.table.add_data("/a", first)
     bench.table.add_persistent("/a", first, False)

@@ -1,4 +1,4 @@
-"""Tests the gate, which authenticates and authorizes every call (docs/etcd-api.md#users)."""
+"""Tests the authentication and authorization of every gRPC call (docs/etcd-api.md#users)."""
 
 import asyncio
 from collections.abc import Mapping
@@ -121,7 +121,7 @@ async def test_a_single_member_attaches_the_caller_only_when_authentication_is_e
 
 @on_loop
 async def test_a_member_of_a_larger_cluster_attaches_the_caller_to_every_command(tmp_path: Path) -> None:
-    """Other members may already have enabled authentication without this member knowing."""
+    """Authentication may already be enabled in the cluster although this member has not applied that change yet."""
     async with running(quick_config(tmp_path)) as (member, _):
         member.admin_state.members.add(ClusterMember(7, "", ("http://127.0.0.1:1",), (), False))
         admitted = Gate(member, ApiSettings()).attach_caller(Identity("", 0), Put(b"a", b""))
@@ -204,7 +204,7 @@ async def test_the_hasleader_and_client_api_version_metadata_are_checked(tmp_pat
 
 
 async def _become_learner(member: Member) -> None:
-    """Marks the member as a learner in its own member table, as if it had joined as one."""
+    """Marks the member as a learner in its own member list, as if it had joined as a learner."""
     await member.admin.publish()
     members = member.admin_state.members
     own = members.members[member.member_id]
@@ -304,7 +304,7 @@ async def test_every_method_except_authenticate_health_and_reflection_refuses_an
 
 
 def _request_of(path: str) -> bytes:
-    """Returns a minimal request that passes the validation that precedes authentication."""
+    """Returns a minimal request for the gRPC method, valid enough to reach the authentication check."""
     requests: dict[str, Message] = {
         "Range": pb.RangeRequest(key=b"k"),
         "RangeStream": pb.RangeRequest(key=b"k"),

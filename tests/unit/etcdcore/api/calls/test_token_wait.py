@@ -1,4 +1,4 @@
-"""Tests that a token is valid on every member as soon as one member has issued it."""
+"""Tests that an auth token is valid on every member as soon as one member has issued it."""
 
 import asyncio
 from pathlib import Path

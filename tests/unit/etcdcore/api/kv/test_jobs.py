@@ -1,4 +1,4 @@
-"""Tests large KV responses: their size limit, their pinned revision, and that small requests overtake them."""
+"""Tests large KV responses: they have a size limit, show a single revision, and do not delay small requests."""
 
 import asyncio
 from random import Random
@@ -39,7 +39,7 @@ MARK = pb.RequestOp(request_put=pb.PutRequest(key=b"mark", value=b"1"))
 
 
 class BackloggedCall(FakeCall):
-    """A call that is backlogged until the test sets `is_reading`."""
+    """A call whose client reads no responses until the test sets `is_reading`."""
 
     is_reading = False
 

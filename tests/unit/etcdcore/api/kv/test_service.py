@@ -105,7 +105,7 @@ async def test_a_write_on_a_stalled_disk_times_out_but_is_applied_later(tmp_path
 
 
 class CallingListener(Recorder):
-    """A listener that makes a call when the first revision is applied, while later committed ones are pending."""
+    """A listener that makes a gRPC call once the first revision is applied, while later ones are still pending."""
 
     def __init__(self, client: Client, path: str, request: Message) -> None:
         super().__init__()
@@ -122,7 +122,7 @@ class CallingListener(Recorder):
 
 
 class DisconnectingListener(CallingListener):
-    """Makes the call like its base class, and disconnects at the next revision."""
+    """A `CallingListener` whose client disconnects when the next revision is applied."""
 
     def revision_applied(self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes) -> None:
         if self.call is not None:

@@ -190,7 +190,10 @@ def test_lease_ids_decode_as_with_the_generated_classes() -> None:
 
 @on_loop
 async def test_a_leader_that_was_paused_does_not_renew_leases_without_a_quorum(tmp_path: Path) -> None:
-    """The other members have elected a new leader. A tick before the request must not restore the old one's trust."""
+    """The other members elect a new leader during the pause.
+
+    The old leader must not renew a lease, even if its timer ticks once before the request arrives.
+    """
     async with ensemble(tmp_path, SLOW_ELECTIONS) as three:
         await decide(await three.leader(), LeaseGrant(7, 100))
         old = await three.leader()

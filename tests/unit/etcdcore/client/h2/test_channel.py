@@ -31,12 +31,15 @@ LIMIT_S = 60
 
 @pytest.fixture(autouse=True)
 def patience(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A busy machine may take its time to connect."""
+    """Raises the connect timeout, because connecting can be slow on a busy machine."""
     monkeypatch.setattr(h2_dial, "DIAL_TIMEOUT_S", LIMIT_S)
 
 
 class Served(ConnectionListener, asyncio.Protocol):
-    """One connection's server: `/echo` answers with the request, `/mute` never, others as the server's table says."""
+    """The server side of one HTTP/2 connection, which responds according to the request's path.
+
+    `/echo` returns the request. `/refuse`, `/proxy` and `/busy` fail in different ways. Other paths get no response.
+    """
 
     def __init__(self, server: "Server") -> None:
         self.server = server
@@ -109,7 +112,7 @@ class Server:
 
 @asynccontextmanager
 async def serving(keepalive_s: tuple[float, float] = (0.0, 0.0)) -> AsyncIterator[tuple[Server, H2Channel]]:
-    """A server and a channel to it."""
+    """Starts a test server, and yields the server and a channel to it."""
     server = Server()
     listener = await asyncio.get_running_loop().create_server(lambda: Served(server), "127.0.0.1", 0)
     server.url = f"127.0.0.1:{listener.sockets[0].getsockname()[1]}"
@@ -237,7 +240,7 @@ def test_a_call_without_a_server_was_never_sent_and_names_the_cause() -> None:
 
 
 def test_a_call_skips_endpoints_that_refuse_or_are_silent() -> None:
-    """The silent one would take `LIMIT_S`, and the test ends before that."""
+    """Waiting for the silent endpoint would take `LIMIT_S`, so the call must succeed without that wait."""
 
     async def story() -> None:
         async with serving() as (server, _):
@@ -266,7 +269,7 @@ def test_endpoints_are_used_in_their_order(monkeypatch: pytest.MonkeyPatch) -> N
 
 
 def test_an_abandoned_connection_is_replaced_and_its_name_is_resolved_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The name has two addresses at first, then only a third."""
+    """The host name first resolves to two addresses, and later only to a third address."""
     addresses = ["127.0.0.1", "127.0.0.2"]
 
     async def resolve(_: h2_dial.Endpoint) -> list[str]:

@@ -1,4 +1,4 @@
-"""etcd's configuration file is read, with its sections and its nanoseconds."""
+"""Tests reading etcd's YAML configuration file, including nested sections and durations in nanoseconds."""
 
 from pathlib import Path
 
@@ -35,7 +35,7 @@ def test_keys_are_flags_and_durations_are_nanoseconds(tmp_path: Path) -> None:
 
 
 def test_discovery_has_sections_in_its_section(tmp_path: Path) -> None:
-    """etcd's v3discovery.DiscoveryConfig and clientv3.ConfigSpec."""
+    """The nested sections follow etcd's v3discovery.DiscoveryConfig and clientv3.ConfigSpec."""
     client = (
         "{endpoints: [a, b], dial-timeout: 1000000000, secure: {cacert: c, insecure-transport: false}, "
         "auth: {username: u, password: p}}"

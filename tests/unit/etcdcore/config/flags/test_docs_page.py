@@ -1,4 +1,4 @@
-"""The flag tables of docs/etcdcore.md match the flag table."""
+"""Tests that the tables of flags in docs/etcdcore.md match the flags that the code defines."""
 
 import re
 from pathlib import Path

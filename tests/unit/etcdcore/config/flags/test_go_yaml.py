@@ -1,4 +1,4 @@
-"""YAML as Go's library reads it."""
+"""Tests that YAML is parsed as Go's YAML library parses it."""
 
 import pytest
 

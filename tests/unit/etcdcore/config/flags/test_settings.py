@@ -63,7 +63,7 @@ def test_every_renamed_flag_has_an_existing_successor() -> None:
 
 
 def test_an_old_name_works_and_both_names_together_are_refused() -> None:
-    """kubeadm sets --experimental-watch-progress-notify-interval."""
+    """The old flag name matters because kubeadm sets --experimental-watch-progress-notify-interval."""
     settings = _build(experimental_watch_progress_notify_interval=5.0)
     assert settings.config.watch_progress_notify_interval_s == 5.0
     with pytest.raises(ConfigError, match="keep only --watch-progress-notify-interval"):

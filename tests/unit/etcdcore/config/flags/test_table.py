@@ -1,4 +1,4 @@
-"""The flag table is consistent."""
+"""Tests that the definitions of the command-line flags are consistent."""
 
 from etcdcore.config.flags.table import FLAGS, NO_EFFECT, REFUSED, SECTIONS
 from etcdcore.config.flags.values import parse_value

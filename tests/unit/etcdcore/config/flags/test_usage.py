@@ -1,4 +1,4 @@
-"""`--help`: each flag once, the common ones first, the deprecated ones last."""
+"""Tests that `--help` lists each flag once, with the common flags first and the deprecated flags last."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""Values are read as Go reads them."""
+"""Tests that flag values are parsed as Go parses them."""
 
 import pytest
 

@@ -86,7 +86,7 @@ async def test_growth_past_the_quota_is_refused_and_raises_the_alarm_once(tmp_pa
 
 @on_loop
 async def test_a_bridge_write_past_the_quota_raises_the_alarm_too(tmp_path: Path) -> None:
-    """As in etcd, the quota is also checked when a write is applied. That write still succeeds."""
+    """As in etcd, the quota is also checked when a write is applied. The write that exceeds it still succeeds."""
     async with running(_config(tmp_path, quota_bytes=2000), engine=MemoryEngine()) as (member, recorder):
         assert isinstance(await decide(member, Put(b"a", b"x" * 3000)), PutResult)
         await until(lambda: member.admin_state.alarms.is_full)
@@ -95,7 +95,7 @@ async def test_a_bridge_write_past_the_quota_raises_the_alarm_too(tmp_path: Path
 
 @on_loop
 async def test_a_deactivated_alarm_stays_off_until_the_store_grows(tmp_path: Path) -> None:
-    """Neither the commit of the deactivation nor that of a deletion may raise the alarm again."""
+    """Deactivating the alarm and deleting keys both write to the storage engine, but must not raise the alarm again."""
     async with running(_config(tmp_path, quota_bytes=2000), engine=MemoryEngine()) as (member, _):
         own = member.member_id
         await decide(member, Put(b"a", b"x" * 3000))
@@ -298,7 +298,10 @@ async def test_a_compaction_keeps_its_hash_only_if_configured_to(tmp_path: Path)
 
 @on_loop
 async def test_the_hash_at_a_compaction_is_the_same_before_during_and_after_it(tmp_path: Path) -> None:
-    """Members are at different stages of one compaction, and a second one may overtake it on some of them."""
+    """Members compare hashes while they are at different stages of a compaction.
+
+    On some members a second compaction may begin before the first has finished.
+    """
 
     async def hashes(member: Member) -> list[tuple[int, int]]:
         made = [await member.admin.hash_kv(revision) for revision in (8, 15)]

@@ -66,7 +66,7 @@ async def test_the_right_password_gives_a_token_that_names_its_user(tmp_path: Pa
 
 @on_loop
 async def test_a_token_issued_before_the_first_tick_gets_its_full_ttl(tmp_path: Path) -> None:
-    """The monotonic clock counts from the machine's boot, so it is already past the token's TTL."""
+    """The monotonic clock counts from the machine's boot, so a TTL counted from clock value 0 would already be over."""
     config = replace(_config(tmp_path), tick_ms=10_000, auth_token_ttl_s=5)
     async with running(config) as (member, _):
         await _enable(member)

@@ -1,4 +1,4 @@
-"""Tests when a batch is delayed by an event-loop iteration to collect more items."""
+"""Tests when a batch of commands is delayed by one event-loop iteration, so that more commands can join the batch."""
 
 from etcdcore.member.driver.batch_delay import ITERATIONS_MAX, BatchDelay
 

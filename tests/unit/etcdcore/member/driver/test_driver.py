@@ -1,4 +1,7 @@
-"""Tests the driver without an event loop: which calls it makes on its ports, in which order, and when it answers."""
+"""Tests the `Driver`, which connects Raft to the log, the network and the store, using fakes and no event loop.
+
+The tests check which calls the driver makes, in which order, and when it answers a proposal.
+"""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -38,7 +41,7 @@ class Trace:
 
 
 class RecordingLog(LogPort):
-    """A log that records its calls. It never reports durability: the test calls `Driver.durable`."""
+    """A fake Raft log that records its calls. A write becomes durable only when the test calls `Driver.durable`."""
 
     def __init__(self, trace: Trace) -> None:
         self._trace: Final = trace
@@ -83,7 +86,7 @@ class ManualClock(Clock):
 
 
 class RecordingProposal(Proposal):
-    """A proposal that records its outcome and fails on a second one."""
+    """A proposal that records its outcome. A second outcome fails the test."""
 
     def __init__(self, trace: Trace, name: str) -> None:
         self._trace: Final = trace
@@ -127,7 +130,7 @@ class RecordingListener(RevisionListener):
 
 
 class Harness:
-    """A driver with fake ports. It is member 1 of `voters` members."""
+    """A `Driver` with a fake log, network and clock. The driver is member 1 of a cluster of `voters` members."""
 
     def __init__(self, voters: int = 1) -> None:
         self.trace: Final = Trace()

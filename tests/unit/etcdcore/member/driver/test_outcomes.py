@@ -19,7 +19,7 @@ SETTINGS = {**SLOW_ELECTIONS, "kept_entries": 0, "checkpoint_interval_s": 0.02}
 
 
 def _withhold(three, member, kinds):
-    """Drops the messages of these kinds to the member, for as long as they are in the list."""
+    """Drops the Raft messages to `member` whose type is in the list `kinds`. The test may change the list later."""
     carry = three.carry
     three.carry = lambda message: (
         None if message.target == member.member_id and message.kind in kinds else carry(message)
@@ -64,7 +64,10 @@ async def test_a_put_that_reaches_its_member_only_in_a_snapshot_times_out(tmp_pa
 
 @on_loop
 async def test_a_membership_change_that_a_snapshot_contains_is_not_refused_for_its_own_effect(tmp_path):
-    """A leader that has restarted does not remember the change, and finds that the member exists already."""
+    """A restarted leader does not remember that it applied the change.
+
+    When the change is retried, that leader finds that the added member exists, which must not be reported as an error.
+    """
     async with ensemble(tmp_path, SETTINGS) as three, asyncio.TaskGroup() as group:
         leader, follower = await _leader_and_follower(three)
         withheld = [MSG_APPEND, MSG_CALL_RESPONSE]

@@ -1,4 +1,4 @@
-"""Tests that barriers share a ReadIndex round, wait until its index is applied, and retry a lost round."""
+"""Tests that linearizable reads share a ReadIndex round, wait until its index is applied, and retry a lost round."""
 
 from random import Random
 
@@ -82,7 +82,7 @@ def test_a_lost_round_is_retried() -> None:
 
 
 def test_a_response_that_arrives_after_a_retry_answers_the_barriers_older_than_its_round() -> None:
-    """Otherwise no read would complete on a link whose round trip exceeds the retry interval."""
+    """If late responses were ignored, no read would complete on a link whose round trip exceeds the retry interval."""
     barriers, raft = ReadBarriers(MemberCounts(), 70, 1), _leader()
     before, after = Barrier(), Barrier()
     barriers.unsent.append(before)

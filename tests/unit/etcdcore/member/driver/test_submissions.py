@@ -71,7 +71,7 @@ async def test_leader_only_commands_are_dropped_as_decided_when_another_member_l
 
 @on_loop
 async def test_a_batch_forwarded_before_a_snapshot_is_ignored_after_one_forwarded_since(tmp_path: Path) -> None:
-    """The late batch would be applied out of order. Its callers already got an unknown outcome."""
+    """The older batch arrives late and would be applied out of order. Its callers already got an unknown outcome."""
     async with ensemble(tmp_path, {}) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)
@@ -94,7 +94,7 @@ async def test_a_batch_forwarded_before_a_snapshot_is_ignored_after_one_forwarde
 
 @on_loop
 async def test_a_single_command_is_forwarded_when_the_same_leader_is_reachable_again(tmp_path: Path) -> None:
-    """No new term and no further command triggers the forwarding."""
+    """The follower must forward the command although no new term begins and no further command is submitted."""
     async with ensemble(tmp_path, {"checkpoint_interval_s": 1000.0}) as three:
         leader = await three.leader()
         name, follower = next((name, member) for name, member in three.members.items() if member is not leader)
@@ -110,7 +110,7 @@ async def test_a_single_command_is_forwarded_when_the_same_leader_is_reachable_a
 
 @on_loop
 async def test_a_continuously_busy_follower_resends_a_lost_command(tmp_path: Path) -> None:
-    """Both the forwarded command and the leader's report of the gap are lost."""
+    """The forwarded command is lost, and so is the leader's response that reports the missing command."""
     async with ensemble(tmp_path, {}) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)

@@ -1,4 +1,4 @@
-"""Tests whether a member accepts commands, and that listeners are notified once of each change."""
+"""Tests when a member accepts commands, and that listeners are notified once each time this changes."""
 
 from etcdcore import CoreError, NoSpace, ServerStopped
 from etcdcore.errors import NoLeader

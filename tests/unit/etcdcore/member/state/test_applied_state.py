@@ -45,7 +45,7 @@ def test_a_failed_commit_keeps_the_applied_state_and_the_next_commit_stores_it()
 
 
 class _KnowingAnswer(Answer):
-    """A proposal that already knows which keys its command changes."""
+    """A proposal whose submitter already knows which keys the command changes."""
 
     def knows_changes(self) -> bool:
         return True
@@ -97,7 +97,7 @@ async def test_a_full_engine_refuses_writes_until_it_has_space_and_reports_no_re
 
 
 class _RecordingProposal(Proposal):
-    """Records its outcomes."""
+    """A proposal that records every outcome that it receives."""
 
     def __init__(self) -> None:
         self.results: list[Outcome | int] = []

@@ -1,4 +1,4 @@
-"""Tests the share of the event loop that a compaction takes, on an idle and on a busy loop."""
+"""Tests how much of the event loop's time a compaction takes, on an idle and on a busy loop."""
 
 import pytest
 
@@ -8,7 +8,7 @@ PAUSE_S_MIN = 0.0005
 
 
 def pause_after(pace: CompactionPace, now_s: float, used_by_others: float, step_s: float = STEP_S) -> float:
-    """Simulates a pause of 10 ms and one step, and returns the next pause.
+    """Simulates a pause of 10 ms and one compaction step, and returns the length of the next pause.
 
     `used_by_others` is the fraction of the first pause that other tasks spend on the CPU.
     """
@@ -67,7 +67,7 @@ def test_a_compaction_that_a_caller_awaits_is_not_throttled() -> None:
 
 
 def test_a_long_minimum_pause_lengthens_the_steps_until_they_have_no_time_limit() -> None:
-    """Otherwise the compaction would never get more than 1 ms in 11, and its backlog could grow without bound."""
+    """With steps of 1 ms and pauses of 10 ms, the compaction's backlog could grow without bound."""
     pace = CompactionPace(0.01)
     pace.begin(50.0)
     pause_after(pace, 50.0 + FULL_SHARE_AFTER_S / 2, 0.9)

@@ -1,6 +1,7 @@
-"""Tests starts on a data directory whose log and store disagree.
+"""Tests starting a member on a data directory whose Raft log and key-value store disagree.
 
-Most such directories are refused. A single voter recovers from a log that has lost entries that its store has applied.
+Most such directories are refused. The only voter of a cluster can recover if its log has lost entries that its store
+has already applied.
 """
 
 import asyncio
@@ -79,7 +80,10 @@ def _config(data_dir: Path) -> MemberConfig:
 
 
 async def _write_image(tmp_path: Path) -> Path:
-    """Returns a directory as a kill leaves it after the engine's sync and before the snapshot marker is logged."""
+    """Returns a copy of a data directory whose store is synced but whose log has no snapshot marker for that sync.
+
+    A kill in the middle of a checkpoint leaves this state.
+    """
     image = tmp_path / "image"
     async with running(_config(tmp_path / "data")) as (member, _):
         for number in range(PUTS):
@@ -137,7 +141,7 @@ async def test_the_next_start_recovers_from_a_crash_while_the_torn_log_is_replac
 
 @on_loop
 async def test_a_killed_member_without_a_quorum_starts_with_what_it_had_applied(tmp_path: Path) -> None:
-    """The engine's unsynced commits are discarded, so the log must have the commit index of the last write."""
+    """A restart discards the store's unsynced commits, so the log must record the commit index of the last write."""
     async with ensemble(tmp_path, {"checkpoint_interval_s": 3600}) as three:
         leader = await three.leader()
         name = next(name for name, member in three.members.items() if member is leader)

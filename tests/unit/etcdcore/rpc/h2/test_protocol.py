@@ -14,7 +14,7 @@ from etcdcore.rpc.limits import RpcLimits
 
 
 class Owner(H2Owner):
-    """The owner of a single connection. It sets `closed` when the connection closes."""
+    """A fake server for a single connection. It sets `closed` when the connection closes."""
 
     def __init__(self) -> None:
         self.closed = asyncio.Event()
@@ -30,7 +30,7 @@ class Owner(H2Owner):
 
 
 def test_go_away_succeeds_on_a_connection_that_the_client_has_just_closed() -> None:
-    """Runs on asyncio's own loop, whose transport raises an error where uvloop's reports a lost connection."""
+    """The test uses asyncio's own event loop, whose transport raises an error in this case. uvloop's does not raise."""
 
     async def run() -> None:
         owner = Owner()

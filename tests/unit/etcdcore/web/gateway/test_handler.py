@@ -174,7 +174,9 @@ def test_a_service_that_raises_is_an_internal_error_of_one_call() -> None:
 @pytest.mark.parametrize("when", ["message", "ended"])
 @pytest.mark.parametrize(("path", "method"), [("/v3/watch", WATCH), ("/v3/maintenance/snapshot", SNAPSHOT)])
 def test_a_stream_whose_service_raises_is_an_internal_error_of_one_call(path: str, method: str, when: str) -> None:
-    """The input reader runs in the server's task group, which an escaping error would cancel."""
+    """The stream's input is read in the server's task group, so an uncaught error would cancel the server's other
+    tasks.
+    """
 
     def fail(conversation: Conversation, message: bytes) -> None:
         if conversation.events[-1] == when:

@@ -1,4 +1,4 @@
-"""JSON in pieces is the same as JSON in one piece."""
+"""Tests that encoding JSON piece by piece gives the same text as encoding it at once."""
 
 import json
 

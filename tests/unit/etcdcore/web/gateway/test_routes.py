@@ -3,7 +3,7 @@ from etcdcore.web.gateway.routes import ROUTES
 
 
 def test_every_method_of_the_schemas_has_a_route_with_its_messages_and_streams() -> None:
-    """Source: docs/etcd-api.md#gateway. etcd gives RangeStream no path either."""
+    """RangeStream has no route, as in etcd. Source: docs/etcd-api.md#gateway."""
     routed = {route.method: route for route in ROUTES.values()}
     methods = {}
     for file in (rpc_pb2.DESCRIPTOR, v3lock_pb2.DESCRIPTOR, v3election_pb2.DESCRIPTOR):

@@ -1,4 +1,4 @@
-"""A server that waits for its member answers monitors, and serves clients once the member is open."""
+"""Tests that a server answers monitoring requests before its Raft member has started, and serves clients afterwards."""
 
 import asyncio
 
@@ -33,7 +33,7 @@ def ask(status, word):
 
 
 def bootstrapping_bridge(group, path, admitted, offers_read_only=False):
-    """Returns a server whose member opens when `admitted` is set."""
+    """Returns a server whose Raft member starts only when the event `admitted` is set."""
 
     async def open_member():
         await admitted.wait()

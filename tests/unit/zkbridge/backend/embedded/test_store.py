@@ -1,4 +1,4 @@
-"""The embedded store keeps the backend's contract on order, fences, sessions, loading and barriers."""
+"""Tests the embedded store as the server's backend: write order, fencing, sessions, loading and linearizable reads."""
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
@@ -81,7 +81,7 @@ class Sink(RevisionSink):
 
 
 class StoreListener(FencedStoreListener):
-    """Records the store's other notifications in the sink's lists."""
+    """Records the store's notifications that `Sink` does not receive, in the same lists as `Sink`."""
 
     def __init__(self, sink):
         self.calls = sink.calls
@@ -104,7 +104,10 @@ class StoreListener(FencedStoreListener):
 
 @asynccontextmanager
 async def writer(data_dir: Path) -> AsyncIterator[tuple[EmbeddedBackend, Sink, Fence]]:
-    """Yields a running backend whose fence was put at revision 2."""
+    """Yields a running backend that may write, its recorded notifications, and its fence.
+
+    The fence is the key that names the only server that may write. It was put at revision 2.
+    """
     backend = EmbeddedBackend(Member.open(quick_config(data_dir)))
     sink = Sink()
     async with asyncio.TaskGroup() as group:

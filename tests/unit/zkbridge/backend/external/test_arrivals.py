@@ -28,7 +28,7 @@ class Listener(RevisionSink):
 
 
 class Waiter(RevisionWaiter):
-    """Records when it is notified."""
+    """Records the notification that the awaited revision has arrived."""
 
     def __init__(self, calls: list[str], name: str) -> None:
         self._calls = calls
@@ -61,7 +61,7 @@ def test_another_clients_revision_on_a_contested_key_is_delivered_with_events() 
     arrivals = Arrivals(sink, 6)
     arrivals.sent([b"a"])
     arrivals.seen(7, put("a"))
-    arrivals.decided([b"a"])  # the write has lost the race
+    arrivals.decided([b"a"])  # A conflicting write committed first.
     arrivals.deliver()
     assert sink.calls == ["7 ['a']"]
 

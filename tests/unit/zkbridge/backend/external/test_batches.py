@@ -1,4 +1,4 @@
-"""Which writes share a transaction. Source: etcd api/v3rpc/key.go, checkTxnRequest."""
+"""Tests which writes are merged into one etcd transaction. Source: etcd api/v3rpc/key.go, checkTxnRequest."""
 
 from zkbridge.backend.external.batches import Limits, operation_count, take_batch
 from zkbridge.backend.external.interface import GuardedWrite

@@ -1,4 +1,4 @@
-"""The check of a new connection, against a server in this process that claims another version or refuses Status."""
+"""Tests the version check on a new etcd connection, against a server that reports another version or denies Status."""
 
 import asyncio
 from pathlib import Path

@@ -108,7 +108,7 @@ def a_write() -> GuardedWrite:
 
 
 def chain_answer(length: int, count: int) -> rpc_pb2.TxnResponse:
-    """Returns the response to a nested chain of `length` writes, of which `count` were applied."""
+    """Returns etcd's response to `length` writes in nested transactions, of which the first `count` were applied."""
     answer = rpc_pb2.TxnResponse(succeeded=count > 0)
     answer.header.raft_term = 0
     if count:

@@ -1,4 +1,7 @@
-"""A server keeps its name while it runs, because the others expire the sessions of a server without one."""
+"""Tests that a running server stays registered in etcd under a leased key (its name).
+
+The other servers expire the sessions of a server that is not registered.
+"""
 
 from collections import deque
 from collections.abc import Mapping
@@ -16,7 +19,7 @@ LIMIT_S = 60.0
 
 
 class Renewing(Stream):
-    """A stream of keepalives."""
+    """A fake stream of lease keepalives."""
 
     def __init__(self, etcd: "Etcd") -> None:
         self._etcd = etcd
@@ -35,7 +38,11 @@ class Renewing(Stream):
 
 
 class Etcd(Channel):
-    """A fake etcd with leased keys. Each entry of `breaks` fails one transaction's call, after applying it if True."""
+    """A fake etcd with leased keys.
+
+    Each item of `breaks` makes one Txn call fail. If the item is True, the transaction is applied before the call
+    fails.
+    """
 
     def __init__(self) -> None:
         self.leases: set[int] = set()
@@ -93,7 +100,10 @@ class Neighbours:
 
 
 def keys_before_and_after(breaks: list[bool]) -> tuple[set[bytes], set[bytes]]:
-    """Returns the name keys before and after the server's lease expires and its next transactions fail."""
+    """Returns the keys that register the server in etcd, before and after a fault.
+
+    In the fault, the server's lease expires and the server's next transactions fail as `breaks` specifies.
+    """
     world = World(1)
     loop = SimLoop(world, "bridge")  # type: ignore[abstract]  # the rest raises
     etcd, sink = Etcd(), Neighbours()

@@ -1,4 +1,4 @@
-"""The outcomes of writes that wait for etcd."""
+"""Tests the outcomes of writes that are queued for sending to etcd."""
 
 from tests.unit.zkbridge.backend.external.test_arrivals import Listener
 from zkbridge.backend.external.arrivals import Arrivals

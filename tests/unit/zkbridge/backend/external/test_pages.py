@@ -1,4 +1,4 @@
-"""Pages from a cluster that limits the size of a response."""
+"""Tests reading the tree in pages from an etcd cluster that limits the size of a response."""
 
 from functools import partial
 

@@ -1,4 +1,4 @@
-"""The external store, tested on a channel that imitates etcd."""
+"""Tests the backend for an external etcd, on a fake gRPC channel that imitates etcd."""
 
 import asyncio
 import selectors
@@ -57,7 +57,7 @@ class Watched(Stream):
 
 
 class Etcd(Channel):
-    """A fake etcd on which other clients write outside the prefix. By default every transaction fails its guards."""
+    """A fake etcd on which other clients write outside the tree's prefix. By default all compares fail."""
 
     def __init__(self) -> None:
         self.revision = 6
@@ -201,7 +201,7 @@ class SkippingLoop(asyncio.SelectorEventLoop):
 
 @asynccontextmanager
 async def bridge_on(etcd: Etcd, sink: Listener) -> AsyncIterator[EtcdBackend]:
-    """Yields a store that has started its watch."""
+    """Yields a backend on the fake etcd, after the backend has started its watch."""
     store = EtcdBackend(Client(Caller(etcd)), b"/zk/", Limits(128, 1 << 20, True))
     async with asyncio.timeout(LIMIT_S), asyncio.TaskGroup() as group:
         group.create_task(store.serve())
@@ -212,7 +212,7 @@ async def bridge_on(etcd: Etcd, sink: Listener) -> AsyncIterator[EtcdBackend]:
 
 
 def test_a_partitioned_member_is_abandoned_before_clients_are_refused() -> None:
-    """Each of the two deadlines is checked once a second."""
+    """The deadline for leaving the etcd member and the deadline for refusing clients are each checked once a second."""
     assert sum(KEEPALIVE_S) + 2 * KEEPALIVE_CHECK_INTERVAL_S <= UNREACHABLE_AFTER_S
 
 
@@ -252,13 +252,14 @@ def test_a_write_is_retried_while_users_and_roles_change() -> None:
         etcd.errors = [EtcdError(AuthRevisionOld.grpc_code, AuthRevisionOld.text)]
         async with bridge_on(etcd, sink) as store:
             store.submit(a_write(b"/zk/a"))
-            assert await sink.outcomes.get() == "refused"  # The retry has lost a race, which the client never sees.
+            # The retry has failed on a conflict, which the client never sees.
+            assert await sink.outcomes.get() == "refused"
 
     asyncio.run(scenario())
 
 
 def test_writes_whose_call_broke_may_have_taken_effect() -> None:
-    """If the retry fails its guards, the first attempt may be the cause."""
+    """If the compares of the retry fail, the reason may be that the first attempt was applied."""
 
     async def scenario() -> None:
         for code in (INTERNAL, UNAVAILABLE):
@@ -288,7 +289,7 @@ def test_writes_whose_call_broke_may_have_taken_effect() -> None:
     ],
 )
 def test_only_a_known_error_proves_that_a_write_was_not_applied(code: int, text: str, outcome: str) -> None:
-    """The guards fail on every later attempt, as they do after a write that was applied."""
+    """The compares fail on every retry, which is also what happens if the first attempt was applied."""
 
     async def scenario() -> None:
         etcd, sink = Etcd(), Outcomes()
@@ -323,7 +324,7 @@ def test_a_barrier_that_comes_before_the_watch_is_reached_on_a_quiet_tree() -> N
             store.request_barrier(barrier)
             while not etcd.reads.empty():
                 etcd.reads.get_nowait()
-            for _ in range(2):  # The barrier's read, and the next periodic read that checks the contact with etcd.
+            for _ in range(2):  # One linearizable read, and the next periodic read that checks the contact with etcd.
                 await etcd.reads.get()
             etcd.may_watch.set()
             await barrier.reached.wait()
@@ -332,7 +333,7 @@ def test_a_barrier_that_comes_before_the_watch_is_reached_on_a_quiet_tree() -> N
 
 
 def test_the_sink_advances_to_revisions_outside_the_tree_without_a_barrier() -> None:
-    """Otherwise this server would refuse a client that has seen such a revision on another server."""
+    """Otherwise this server would refuse a client that got such a revision as a zxid from another server."""
 
     async def scenario() -> None:
         etcd, sink = Etcd(), Listener()
@@ -346,7 +347,7 @@ def test_the_sink_advances_to_revisions_outside_the_tree_without_a_barrier() -> 
 
 
 def test_a_refused_watch_is_retried_until_it_succeeds() -> None:
-    """The bridge's password has changed, or a proxy has cancelled the call."""
+    """etcd may refuse the watch because the server's etcd password has changed, or a proxy may cancel the call."""
 
     async def scenario() -> None:
         etcd = Etcd()
@@ -391,7 +392,7 @@ class Reloads(Listener):
 
 
 def test_events_that_progress_has_overtaken_cause_a_reload_and_an_error_in_the_log() -> None:
-    """etcd before 3.4.25 and 3.5.8 does this to a watch that is catching up."""
+    """While a watch catches up, etcd before 3.4.25 and 3.5.8 can send a progress notification ahead of older events."""
 
     async def scenario() -> None:
         etcd, sink = Etcd(), Reloads()

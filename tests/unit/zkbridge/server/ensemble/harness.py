@@ -1,4 +1,4 @@
-"""Three servers with their members on one event loop. Messages between them are delivered directly or dropped."""
+"""Runs three servers and their Raft members on one event loop. Messages are delivered without sockets, or dropped."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ from zkbridge.server.ensemble.mode import EnsembleMode
 
 TICK_MS = 200
 ELECTION_MS = 100
-"""The election timeout of the servers' quorum monitors. The members have their own."""
+"""The election timeout that the servers use to detect the loss of a quorum. Raft has a separate timeout."""
 UNREACHED_ELECTION_MS = 3_600_000
 PATIENT_MS = 60_000
 """An election timeout so long that no server disconnects its clients during a test."""
 
 
 class Bridges:
-    """The three servers. `bridges` maps each member's name to its server."""
+    """The three servers of a test ensemble. `bridges` maps the name of each Raft member to the member's server."""
 
     def __init__(self, members: Ensemble, path: Path, has_quorum: bool, election_ms: int) -> None:
         self.members = members
@@ -35,7 +35,7 @@ class Bridges:
         self.bridges: dict[str, Bridge] = {}
 
     async def start(self, name: str) -> Bridge:
-        """Starts the server without opening its port, and returns when it knows the writer."""
+        """Starts the named server without opening its client port, and waits until the server knows the leader."""
         settings = EnsembleSettings(name, "", "new", "", ("http://127.0.0.1:1",), (), 10, self._election_ms)
         config = Config(
             self._path / name,
@@ -53,7 +53,7 @@ class Bridges:
         return bridge
 
     def leader(self) -> str:
-        """Returns the name of the member whose server is the writer."""
+        """Returns the name of the leader, which is the server that commits all writes."""
         return next(name for name, bridge in self.bridges.items() if bridge.committer.can_submit)
 
     def others(self) -> list[str]:
@@ -91,7 +91,10 @@ class Client(Peer):
 async def three_bridges(
     path: Path, settings: dict[str, float] | None = None, has_quorum: bool = False, election_ms: int = ELECTION_MS
 ) -> AsyncIterator[Bridges]:
-    """`has_quorum`: the servers allow reconfig, and disconnect their clients when they have no leader."""
+    """Starts an ensemble of three servers and yields it.
+
+    With `has_quorum`, the servers allow reconfig, and disconnect their clients while there is no leader.
+    """
     async with ensemble(path, settings or {}) as members:
         bridges = Bridges(members, path, has_quorum, election_ms)
         await members.leader()

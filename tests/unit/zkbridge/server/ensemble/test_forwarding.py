@@ -1,4 +1,6 @@
-"""In an ensemble of three, followers forward writes, and each server answers its clients from its own member."""
+"""Tests that followers forward writes to the leader, and that each server answers clients from its own copy of the
+data.
+"""
 
 import asyncio
 from pathlib import Path
@@ -51,7 +53,7 @@ async def test_errors_are_decided_by_the_writer_in_order(tmp_path: Path) -> None
 
 @on_loop
 async def test_every_server_reports_the_writers_id(tmp_path: Path) -> None:
-    """The writer is named by its server id in `mntr`, also after a change of leader."""
+    """`mntr` shows the server id of the server that commits all writes. That is the leader, also after an election."""
 
     def named(bridge: Bridge) -> bool:
         status = bridge.mode.quorum_status()
@@ -69,7 +71,7 @@ async def test_every_server_reports_the_writers_id(tmp_path: Path) -> None:
 @on_loop
 async def test_mntr_reports_the_count_and_lag_of_forwarded_requests(tmp_path: Path) -> None:
     def shown(name: str, key: str) -> int:
-        """Returns a value from the `mntr` of that member's server."""
+        """Returns the value of `key` in the `mntr` output of the named server."""
         return int(dict(monitor_values(three.bridges[name].ports.status.summary()))[f"zkbridge_{key}"])
 
     async with three_bridges(tmp_path, has_quorum=True, election_ms=PATIENT_MS) as three:
@@ -79,7 +81,7 @@ async def test_mntr_reports_the_count_and_lag_of_forwarded_requests(tmp_path: Pa
         client.create("/x")
         await client.answers(1)
         client.set_data("/x")
-        # The ACL change waits until the previous write is decided.
+        # The ACL change waits until the previous write has a result.
         client.send(opcodes.SET_ACL, SetACLRequest("/x", [ACL(31, Id("world", "anyone"))], -1).encode())
         forwards, waiting = set(), set()
         while len(client.replies) < 2:
@@ -142,7 +144,10 @@ async def test_clients_of_a_deposed_writer_are_answered_by_the_next(tmp_path: Pa
 
 @on_loop
 async def test_writes_continue_after_an_etcd_client_has_changed_the_fence(tmp_path: Path) -> None:
-    """The writer has no write of its own whose refusal would reveal the change."""
+    """The fence is the key that names the only server that may write.
+
+    The leader must notice the change of that key although it has no write of its own in flight that would fail.
+    """
     async with three_bridges(tmp_path) as three:
         client = Client(three.bridges[three.others()[0]])
         await client.open()
@@ -155,9 +160,9 @@ async def test_writes_continue_after_an_etcd_client_has_changed_the_fence(tmp_pa
 
 @on_loop
 async def test_a_snapshot_on_a_running_server_is_applied_as_a_difference(tmp_path: Path) -> None:
-    """Watches fire for the difference, and clients stay connected.
+    """Watches fire for the znodes that the snapshot changes, and most clients stay connected.
 
-    A client is disconnected if its write's outcome was skipped, or if it has a watch that may have missed an event.
+    A client is disconnected if the snapshot hides the outcome of its write, or an event for one of its watches.
     """
     settings: dict[str, float] = {"kept_entries": 0, "checkpoint_interval_s": 0.02}
     async with three_bridges(tmp_path, settings) as three:
@@ -199,7 +204,7 @@ async def test_a_snapshot_on_a_running_server_is_applied_as_a_difference(tmp_pat
 
 @on_loop
 async def test_a_deposed_writer_learns_its_successor_from_a_snapshot(tmp_path: Path) -> None:
-    """The snapshot contains the fence, which names the writer."""
+    """The snapshot contains the fence key, whose value names the server that may write now."""
     settings: dict[str, float] = {"kept_entries": 0, "checkpoint_interval_s": 0.02}
     async with three_bridges(tmp_path, settings) as three:
         deposed = three.leader()

@@ -1,4 +1,4 @@
-"""How the writer plans the requests that other servers forward."""
+"""Tests how the leader processes the requests that followers forward to it."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ RULES = PlanRules(is_ttl_enabled=True, enforces_quota=False, acl_schemes=frozens
 
 
 def forwarded_writes(world: World) -> ForwardedWrites:
-    """Returns a handler of forwarded requests that shares the committer of the world's server."""
+    """Returns a handler of forwarded requests that commits its writes through the server of `world`."""
     overlay = world.bridge.committer._overlay
     table = SessionTable(100, 200, 2000, 0)
     requests = WriteRequests(overlay, ClosePolicy(), reconfig_error=0)
@@ -42,7 +42,7 @@ def forwarded_writes(world: World) -> ForwardedWrites:
 
 
 def test_the_writers_any_sasl_user_setting_applies_to_forwarded_requests() -> None:
-    """As in ZooKeeper, where the leader checks ACLs."""
+    """As in ZooKeeper, the leader checks the ACLs of forwarded writes, so the leader's setting applies."""
     forwarded = Credentials((("ip", "::1"), ("sasl", "bob")), True)
     assert RULES.apply_sasl_rule(forwarded) is forwarded
     here = PlanRules(
@@ -52,7 +52,7 @@ def test_the_writers_any_sasl_user_setting_applies_to_forwarded_requests() -> No
 
 
 def test_a_request_that_an_overloaded_store_drops_is_resubmitted(tmp_path: Path) -> None:
-    """The forwarding server does not retry, because it waits for the outcome in the log."""
+    """The leader has to retry, because the forwarding follower only waits for the outcome in the log."""
 
     async def script(world: World) -> None:
         writes = forwarded_writes(world)

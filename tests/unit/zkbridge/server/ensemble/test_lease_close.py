@@ -1,4 +1,4 @@
-"""In an ensemble, a session with very many ephemerals ends by its lease."""
+"""Tests that an ensemble closes a session with very many ephemerals by revoking the session's etcd lease."""
 
 import asyncio
 from pathlib import Path
@@ -20,7 +20,7 @@ from zkbridge.server.ensemble import lease_close
 async def test_a_large_session_ends_by_its_lease(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, end: str, limit: str
 ) -> None:
-    """The next write recreates one of its znodes, so it must not be planned before the revocation is applied."""
+    """The next write recreates one of the session's ephemerals, so that write must wait until the lease is revoked."""
     monkeypatch.setattr(lease_close, limit, 2)
     async with three_bridges(tmp_path, SLOW_ELECTIONS) as three:
         writer = three.bridges[three.leader()]
@@ -77,7 +77,10 @@ async def test_sessions_that_are_large_together_are_closed_one_per_check(
 async def test_the_parents_of_a_large_session_are_repaired_without_waiting_for_ticks(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Until the repair, a restarting server loads their old pzxid, and setWatches fires no child watch there."""
+    """Revoking the lease deletes the ephemerals but does not update the stored pzxid of their parents.
+
+    Until that update, a restarting server loads the old pzxid, and setWatches on that server misses child events.
+    """
     monkeypatch.setattr(lease_close, "PLANNED_EPHEMERALS_MAX", 2)
     async with three_bridges(tmp_path, SLOW_ELECTIONS) as three:
         writer = three.bridges[three.leader()]

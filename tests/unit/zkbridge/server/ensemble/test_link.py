@@ -1,4 +1,4 @@
-"""The link to the writer, over a fake ensemble that accepts all messages or none."""
+"""Tests how a follower forwards requests to the leader, over a fake network that accepts all messages or none."""
 
 import asyncio
 from collections.abc import Iterator, Sequence
@@ -15,7 +15,7 @@ HERE, WRITER, NEXT_WRITER = 1, 2, 3
 
 
 class FakeEnsemble(Ensemble):
-    """A fake that only sends. `sent` has the numbers of the requests that each member received."""
+    """A fake ensemble that can only send. `sent` has the sequence numbers of the requests that each member received."""
 
     member_id = HERE
     leader_id = WRITER
@@ -109,7 +109,7 @@ async def test_skipping_the_log_loses_only_the_requests_that_were_sent() -> None
 
 
 class FirstOfTwo(Request):
-    """A request whose loss disconnects its client, so that the client's second request is no longer wanted."""
+    """A request that disconnects its client if it is lost, which cancels the client's second request."""
 
     def __init__(self, second: Request) -> None:
         super().__init__()
@@ -122,7 +122,7 @@ class FirstOfTwo(Request):
 
 @on_loop
 async def test_a_clients_requests_after_a_lost_one_are_not_sent() -> None:
-    """Otherwise the second could take effect without the first."""
+    """Otherwise the client's second request could take effect without the first."""
     ensemble = FakeEnsemble()
     link = WriterLink(ensemble, 5)
     second = Request()

@@ -1,4 +1,4 @@
-"""The store's members as `server.N` lines."""
+"""Tests the conversion of the Raft cluster's members into ZooKeeper's `server.N` lines."""
 
 from zkbridge.backend.ensemble_interface import EnsembleMember
 from zkbridge.protocol.server_lines import parse_server_line

@@ -1,4 +1,4 @@
-"""Changes of members by reconfig or through etcd's API, and their record in /zookeeper/config."""
+"""Tests membership changes by reconfig or through etcd's API, and how /zookeeper/config shows them."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -48,9 +48,9 @@ async def test_a_member_added_through_etcds_api_is_in_every_servers_config(tmp_p
 
 @on_loop
 async def test_one_request_replaces_a_dead_server(tmp_path: Path) -> None:
-    """ZooKeeper allows this, although the store adds no member while another is down.
+    """ZooKeeper allows this reconfig, although etcd normally refuses to add a member while another member is down.
 
-    A member that was just added through etcd's API, and is not in the record yet, stays.
+    The reconfig must keep a member that was just added through etcd's API and is not in /zookeeper/config yet.
     """
     async with three_bridges(tmp_path, has_quorum=True) as three:
         asked = three.bridges[three.leader()]
@@ -91,7 +91,7 @@ async def test_one_request_replaces_a_dead_server(tmp_path: Path) -> None:
 
 @asynccontextmanager
 async def _reconfiguring(three: Bridges, name: str) -> AsyncIterator[tuple[Client, dict[str, int]]]:
-    """Yields a client of that server, and each host's server id, once all three servers are in the record."""
+    """Yields a client of the named server and each host's server id, once /zookeeper/config lists all three servers."""
     async with asyncio.TaskGroup() as group:
         modes = [bridge.mode for bridge in three.bridges.values()]
         serving = [group.create_task(one.reconfiguration.serve()) for one in modes]
@@ -154,7 +154,10 @@ async def test_a_record_that_cannot_be_read_is_not_written_again_and_again(tmp_p
 async def test_a_server_that_may_not_leave_yet_stays_in_the_record(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Otherwise the writer would add it to the record again, and it would be listed after the client's reply."""
+    """The server stays in /zookeeper/config while its removal from the Raft cluster is refused.
+
+    Otherwise the leader would add the server's line again, after the reply that confirmed the server's removal.
+    """
     monkeypatch.setattr(reconfig, "RETRY_TIMEOUT_S", 0.3)
     async with three_bridges(tmp_path, SLOW_ELECTIONS, has_quorum=True, election_ms=PATIENT_MS) as three:
         asked = three.others()[0]
@@ -171,7 +174,7 @@ async def test_a_server_that_may_not_leave_yet_stays_in_the_record(
 async def test_a_reconfig_whose_outcome_is_unknown_gets_no_error_code(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The first attempt times out and may still be applied, whatever errors the later ones get."""
+    """The first attempt times out and may still be applied, so the errors of later attempts prove nothing."""
     errors = [RequestTimedOut()]
 
     async def remove_member(admin: Administration, member_id: int) -> None:

@@ -1,4 +1,4 @@
-"""Sessions move between the servers of an ensemble, and the writer expires them."""
+"""Tests that sessions can move between the servers of an ensemble, and that the leader expires sessions."""
 
 import asyncio
 from pathlib import Path
@@ -75,7 +75,10 @@ async def test_a_silent_session_of_any_bridge_is_ended_by_the_writer(tmp_path: P
 
 @on_loop
 async def test_a_session_that_was_active_since_the_last_report_is_reported_again(tmp_path: Path) -> None:
-    """This holds within one tick too. The writer's ticks have another phase, so it could expire the session early."""
+    """A follower must report the session even if it already did so in the same tick.
+
+    The leader's ticks are not aligned with the follower's, so the leader could otherwise expire the session early.
+    """
     async with three_bridges(tmp_path) as three:
         bridge = three.bridges[three.others()[0]]
         client = Client(bridge)
@@ -90,7 +93,7 @@ async def test_a_session_that_was_active_since_the_last_report_is_reported_again
 
 @on_loop
 async def test_a_new_timeout_is_stored_when_a_client_reconnects_to_the_same_server(tmp_path: Path) -> None:
-    """The writer expires the session, and knows only the stored timeout."""
+    """The leader expires sessions, and it knows only the timeout that is in the store."""
     async with three_bridges(tmp_path) as three:
         bridge = three.bridges[three.others()[0]]
         client, again = Client(bridge), Client(bridge)
@@ -103,7 +106,7 @@ async def test_a_new_timeout_is_stored_when_a_client_reconnects_to_the_same_serv
 
 @on_loop
 async def test_a_session_that_has_moved_is_not_ended_by_its_old_connection(tmp_path: Path) -> None:
-    """The old connection's server keeps the session as open, so that it can expire it if it becomes the writer."""
+    """The old server must not mark the session as closing, or it could not expire the session as a later leader."""
     async with three_bridges(tmp_path) as three:
         first, second = (three.bridges[name] for name in three.others())
         old, new = Client(first), Client(second)
@@ -120,7 +123,10 @@ async def test_a_session_that_has_moved_is_not_ended_by_its_old_connection(tmp_p
 
 @on_loop
 async def test_a_session_whose_close_was_not_decided_stays_open(tmp_path: Path) -> None:
-    """Its client has disconnected, so the close is not sent to the next writer, and the session has to expire."""
+    """The leader is lost before it commits closeSession, and the client has disconnected.
+
+    So the request is not sent to the next leader, and the session has to expire instead.
+    """
     async with three_bridges(tmp_path) as three:
         deposed = three.leader()
         asked = [three.bridges[name] for name in three.others()]

@@ -1,4 +1,4 @@
-"""A follower's reports of active sessions to the writer."""
+"""Tests how a follower reports its active sessions to the leader."""
 
 from tests.simulation.bridge.memory_backend import MemoryBackend
 from tests.unit.etcdcore.member.fakes import on_loop
@@ -11,7 +11,7 @@ from zkbridge.sessions.table import SessionTable
 
 
 class Reports(FakeEnsemble):
-    """Records the reports. The test decides which of them are acknowledged."""
+    """A fake ensemble that records a follower's reports of active sessions. The test acknowledges the reports."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -24,7 +24,7 @@ class Reports(FakeEnsemble):
 
 @on_loop
 async def test_a_touched_session_is_reported_until_the_writer_acknowledges_it() -> None:
-    """A report can be lost with its connection, and the writer would then count from the previous one."""
+    """A report can be lost when a connection breaks. The leader would then count the timeout from an older report."""
     ensemble = Reports()
     link = WriterLink(ensemble, 1)
     link.fence_seen(b"fence", WRITER)

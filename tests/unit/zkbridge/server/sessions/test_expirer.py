@@ -1,4 +1,4 @@
-"""Session expiry, on a store that the test steps."""
+"""Tests session expiry, on a store that applies a write only when the test asks it to."""
 
 import pytest
 
@@ -23,9 +23,9 @@ SESSION = 7
 
 @pytest.mark.parametrize("is_its_own", [True, False])
 def test_a_deposed_writer_forgets_a_close_that_failed(is_its_own: bool) -> None:
-    """The client may have reconnected elsewhere by the time that this server is the writer again.
+    """By the time this server is the leader again, the session's client may have reconnected to another server.
 
-    The close may be an expiry, or the forwarded request of another server's client.
+    The failed close is either an expiry or a closeSession that a follower has forwarded.
     """
     backend, keyspace, replica = MemoryBackend(is_automatic=False), Keyspace(), Replica()
     overlay = Overlay(replica)
@@ -68,7 +68,7 @@ def test_a_deposed_writer_forgets_a_close_that_failed(is_its_own: bool) -> None:
 
 
 def test_a_session_outlives_the_lease_that_was_granted_for_a_shorter_timeout() -> None:
-    """Its client has reconnected with a longer timeout, and a lease's TTL cannot change."""
+    """The client has reconnected with a longer session timeout, but the TTL of an etcd lease cannot be changed."""
     backend, keyspace, replica = MemoryBackend(is_automatic=False), Keyspace(), Replica()
     overlay, began_ms = Overlay(replica), monotonic_ms()
     committer = OrderedCommitter(backend, overlay, keyspace.fence_key)

@@ -1,4 +1,4 @@
-"""The session log has one line for each event up to a limit, and totals beyond it."""
+"""Tests that session events are logged one by one up to a rate limit, and as totals beyond that limit."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""Opening sessions locally, on a store that the test steps."""
+"""Tests how a server opens sessions without forwarding, on a store that applies writes only when the test asks."""
 
 from tests.simulation.bridge.memory_backend import MemoryBackend
 from zkbridge.commit.ordered import OrderedCommitter
@@ -14,7 +14,7 @@ from zkbridge.tree.replica import Replica
 
 
 class Applicant(SessionApplicant):
-    """Records the openings that failed."""
+    """A fake client connection that records the ids of the sessions that could not be opened."""
 
     def __init__(self) -> None:
         self.failed: list[int] = []
@@ -27,7 +27,7 @@ class Applicant(SessionApplicant):
 
 
 def test_a_session_that_no_plan_can_be_submitted_for_is_not_opened() -> None:
-    """A new writer resubmits the openings that its predecessor left undecided, even if it cannot submit yet."""
+    """A new leader retries the session creations that the old leader left unfinished, possibly before it can write."""
     backend, keyspace, owners = MemoryBackend(is_automatic=False), Keyspace(), SessionOwners()
     overlay = Overlay(Replica())
     committer = OrderedCommitter(backend, overlay, keyspace.fence_key)

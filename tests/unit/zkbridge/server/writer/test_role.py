@@ -1,4 +1,4 @@
-"""The writer role in an ensemble, on a store whose take-overs the test applies."""
+"""Tests how a server gains and loses the right to write for the ensemble when its Raft leadership changes."""
 
 from tests.simulation.bridge.memory_backend import MemoryBackend
 from zkbridge.commit.ordered import OrderedCommitter
@@ -8,7 +8,7 @@ from zkbridge.tree.replica import Replica
 
 
 class RecordingTask(WriterTask):
-    """A writer task that records its notifications."""
+    """A fake leader-only task that records the notifications that it receives."""
 
     def __init__(self) -> None:
         self.calls: list[str] = []
@@ -21,7 +21,7 @@ class RecordingTask(WriterTask):
 
 
 class Role:
-    """A role whose server may not write yet."""
+    """A `FencedRole` with its dependencies, for a server that has not yet gained the right to write."""
 
     def __init__(self) -> None:
         self.task = RecordingTask()
@@ -34,7 +34,7 @@ class Role:
 
 
 def test_tasks_are_notified_when_leadership_is_lost_during_a_take_over() -> None:
-    """Clients' writes wait from the moment that this server's member leads."""
+    """Writes queue up once the server wins the election, and must be released if the server then loses the lead."""
     one = Role()
     one.role.may_begin()
     one.role.must_end()
