@@ -14,6 +14,7 @@ from etcdcore import (
     Compare,
     CoreError,
     DeleteRange,
+    DeleteRangeResult,
     EngineError,
     KeyEvent,
     Member,
@@ -142,7 +143,9 @@ async def test_a_command_that_changes_nothing_creates_no_revision(tmp_path: Path
     async with running(quick_config(tmp_path)) as (member, recorder):
         failed = await decide(member, Txn([Compare(1, 2, b"a", 0)], [Put(b"a", b"1")], []))
         assert isinstance(failed, TxnResult) and not failed.succeeded
-        assert isinstance(await decide(member, DeleteRange(b"a")), object)
+        missing = await decide(member, DeleteRange(b"a"))
+        assert isinstance(missing, DeleteRangeResult)
+        assert (missing.revision, missing.deleted, missing.prev_kvs) == (1, 0, [])
         assert await decide(member, Put(b"a", b"1", 77)) == LeaseNotFound()
         assert recorder.revisions == []
 

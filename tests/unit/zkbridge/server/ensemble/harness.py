@@ -20,7 +20,7 @@ TICK_MS = 200
 ELECTION_MS = 100
 """The election timeout that the servers use to detect the loss of a quorum. Raft has a separate timeout."""
 UNREACHED_ELECTION_MS = 3_600_000
-PATIENT_MS = 60_000
+LONG_ELECTION_MS = 60_000
 """An election timeout so long that no server disconnects its clients during a test."""
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from etcdcore import DeleteRange, Put
 from tests.unit.etcdcore.member.fakes import on_loop, submit
-from tests.unit.zkbridge.server.ensemble.harness import PATIENT_MS, Client, three_bridges
+from tests.unit.zkbridge.server.ensemble.harness import LONG_ELECTION_MS, Client, three_bridges
 from tests.waiting import until
 from zkbridge import opcodes
 from zkbridge.errors import BAD_VERSION, NO_NODE, NODE_EXISTS
@@ -74,7 +74,7 @@ async def test_mntr_reports_the_count_and_lag_of_forwarded_requests(tmp_path: Pa
         """Returns the value of `key` in the `mntr` output of the named server."""
         return int(dict(monitor_values(three.bridges[name].ports.status.summary()))[f"zkbridge_{key}"])
 
-    async with three_bridges(tmp_path, has_quorum=True, election_ms=PATIENT_MS) as three:
+    async with three_bridges(tmp_path, has_quorum=True, election_ms=LONG_ELECTION_MS) as three:
         writer, asking = three.leader(), three.others()[0]
         client = Client(three.bridges[asking])
         await client.open()

@@ -12,7 +12,7 @@ from etcdcore.errors import RequestTimedOut, UnhealthyCluster
 from etcdcore.member.admin.administration import Administration
 from tests.unit.etcdcore.member.ensemble import SLOW_ELECTIONS
 from tests.unit.etcdcore.member.fakes import on_loop
-from tests.unit.zkbridge.server.ensemble.harness import PATIENT_MS, Bridges, Client, three_bridges
+from tests.unit.zkbridge.server.ensemble.harness import LONG_ELECTION_MS, Bridges, Client, three_bridges
 from tests.waiting import until
 from zkbridge import opcodes
 from zkbridge.errors import NEW_CONFIG_NO_QUORUM
@@ -106,7 +106,7 @@ async def _reconfiguring(three: Bridges, name: str) -> AsyncIterator[tuple[Clien
 
 @on_loop
 async def test_a_request_does_not_restore_a_member_removed_through_etcds_api(tmp_path: Path) -> None:
-    async with three_bridges(tmp_path, SLOW_ELECTIONS, has_quorum=True, election_ms=PATIENT_MS) as three:
+    async with three_bridges(tmp_path, SLOW_ELECTIONS, has_quorum=True, election_ms=LONG_ELECTION_MS) as three:
         asked, (kept, gone) = three.leader(), three.others()
         admin = three.members.members[asked].admin
         async with _reconfiguring(three, asked) as (client, _):
@@ -122,7 +122,7 @@ async def test_a_request_does_not_restore_a_member_removed_through_etcds_api(tmp
 
 @on_loop
 async def test_a_second_address_in_a_line_reaches_the_members(tmp_path: Path) -> None:
-    async with three_bridges(tmp_path, SLOW_ELECTIONS, has_quorum=True, election_ms=PATIENT_MS) as three:
+    async with three_bridges(tmp_path, SLOW_ELECTIONS, has_quorum=True, election_ms=LONG_ELECTION_MS) as three:
         asked, changed = three.leader(), three.others()[0]
         async with _reconfiguring(three, asked) as (client, numbers):
             line = f"server.{numbers[changed]}={changed}:2380:3380|second:2380:3380;2181"
@@ -134,7 +134,7 @@ async def test_a_second_address_in_a_line_reaches_the_members(tmp_path: Path) ->
 
 @on_loop
 async def test_a_record_that_cannot_be_read_is_not_written_again_and_again(tmp_path: Path) -> None:
-    async with three_bridges(tmp_path, SLOW_ELECTIONS, has_quorum=True, election_ms=PATIENT_MS) as three:
+    async with three_bridges(tmp_path, SLOW_ELECTIONS, has_quorum=True, election_ms=LONG_ELECTION_MS) as three:
         writer = three.bridges[three.leader()]
         admin = three.members.members[three.leader()].admin
         odd = await admin.add_member(["http://z;b:7"], True, 1)
@@ -159,7 +159,7 @@ async def test_a_server_that_may_not_leave_yet_stays_in_the_record(
     Otherwise the leader would add the server's line again, after the reply that confirmed the server's removal.
     """
     monkeypatch.setattr(reconfig, "RETRY_TIMEOUT_S", 0.3)
-    async with three_bridges(tmp_path, SLOW_ELECTIONS, has_quorum=True, election_ms=PATIENT_MS) as three:
+    async with three_bridges(tmp_path, SLOW_ELECTIONS, has_quorum=True, election_ms=LONG_ELECTION_MS) as three:
         asked = three.others()[0]
         config = three.bridges[asked].replica.znodes["/zookeeper/config"]
         async with _reconfiguring(three, asked) as (client, numbers):
@@ -182,7 +182,7 @@ async def test_a_reconfig_whose_outcome_is_unknown_gets_no_error_code(
 
     monkeypatch.setattr(reconfig, "RETRY_TIMEOUT_S", 0.3)
     monkeypatch.setattr(Administration, "remove_member", remove_member)
-    async with three_bridges(tmp_path, SLOW_ELECTIONS, has_quorum=True, election_ms=PATIENT_MS) as three:
+    async with three_bridges(tmp_path, SLOW_ELECTIONS, has_quorum=True, election_ms=LONG_ELECTION_MS) as three:
         asked, leaving = three.others()
         async with _reconfiguring(three, asked) as (client, numbers):
             client.send(opcodes.RECONFIG, ReconfigRequest(None, str(numbers[leaving]), None, -1).encode())
