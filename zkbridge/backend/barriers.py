@@ -7,9 +7,10 @@ from zkbridge.backend.interface import Backend, BarrierToken
 
 
 async def reach_barrier(backend: Backend) -> bool:
-    """Waits until the sink has received every revision that was committed at the time of the call.
+    """Waits until this server has applied every revision that was committed at the time of the call.
 
-    Returns False if the store dropped the barrier, for example because the leader changed. The caller may then retry.
+    Returns False if the linearizable read behind this wait failed, for example because the leader changed. The caller
+    may then retry.
     """
     barrier = _Barrier()
     backend.request_barrier(barrier)

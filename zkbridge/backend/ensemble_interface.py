@@ -1,4 +1,4 @@
-"""The abstract ensemble that a server belongs to: its members, their Raft status, and messages between servers."""
+"""The interface to a server's ensemble: the Raft members, their status, and messages between servers."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
@@ -11,7 +11,7 @@ from zkbridge.backend.interface import StoreEvent
 
 @final
 class EnsembleMember:
-    """An entry of the store's membership table. `name` is empty until the member has started once."""
+    """An entry of the Raft cluster's member list. `name` is empty until the member has started for the first time."""
 
     __slots__ = ("is_learner", "member_id", "name", "peer_urls")
 
@@ -24,10 +24,10 @@ class EnsembleMember:
 
 @final
 class Follower:
-    """The leader's view of another member.
+    """The replication status of one follower or learner, as the Raft leader sees it.
 
-    With `is_synced` the member has the leader's log, except for entries in flight. With `is_recently_active` it has
-    responded within the last election timeout.
+    `is_synced` means that the follower has the leader's whole log, except for entries in flight. `is_recently_active`
+    means that the follower has responded within the last election timeout.
     """
 
     __slots__ = ("is_learner", "is_recently_active", "is_synced", "member_id")
@@ -40,9 +40,10 @@ class Follower:
 
 
 class MembershipRefused(Exception):
-    """A membership change failed. With `is_retryable` it may succeed later, once enough members run and have caught up.
+    """A change of the Raft membership failed.
 
-    The membership is unchanged, unless `is_undecided` is set. Then the change may have been applied, or may still be.
+    `is_retryable` means that a retry may succeed once enough members are running and have caught up. `is_undecided`
+    means that the change may have been applied, or may still be applied. Otherwise the membership is unchanged.
     """
 
     def __init__(self, reason: str, *, is_retryable: bool, is_undecided: bool = False) -> None:
@@ -59,12 +60,16 @@ class EnsembleListener(ABC):
 
     @abstractmethod
     def data_received(self, member_id: int, data: bytes) -> None:
-        """Delivers data from that member's server. Between `connection_lost` calls, it arrives in order and once."""
+        """Delivers data that the server `member_id` sent.
+
+        Data arrives in order and exactly once, as long as `connection_lost` is not called.
+        """
 
     @abstractmethod
     def connection_lost(self, member_id: int) -> None:
-        """Reports that data in flight in either direction may be lost. Both servers get this call before any later
-        data.
+        """Reports that the connection to `member_id` broke, so data in flight in either direction may be lost.
+
+        The servers at both ends get this call before they receive any later data.
         """
 
 
@@ -77,7 +82,7 @@ class Ensemble(ABC):
     @property
     @abstractmethod
     def member_id(self) -> int:
-        """The id of this server's member; see `FencedBackend.member_id`."""
+        """This server's Raft member id. It is 0 until the server has formed or joined the cluster."""
 
     @property
     @abstractmethod
@@ -86,7 +91,10 @@ class Ensemble(ABC):
 
     @abstractmethod
     def cut_off_ms(self) -> int:
-        """Returns how long this member has had no contact with a leader or a majority, not counting its own pauses."""
+        """Returns how long this server has had no contact with a leader or, if it leads, with a majority.
+
+        Time during which this process was paused does not count.
+        """
 
     @abstractmethod
     def is_stranded(self) -> bool:
@@ -94,13 +102,11 @@ class Ensemble(ABC):
 
     @abstractmethod
     def relies_on_survivors(self) -> bool:
-        """Returns True if this member has lost its connection to a voter, but the connected voters are still a
-        majority.
-        """
+        """Returns True if this server has lost its connection to a voter, but still reaches a majority of voters."""
 
     @abstractmethod
     def is_connected(self, member_id: int) -> bool:
-        """Returns True if `member_id` is this member, or one that it is connected to now."""
+        """Returns True if `member_id` is this server, or a member to which this server is connected now."""
 
     @abstractmethod
     def log_positions(self) -> tuple[int, int]:
@@ -108,10 +114,10 @@ class Ensemble(ABC):
 
     @abstractmethod
     def read_state(self, prefix: bytes, revision: int) -> Iterator[list[StoreEvent]]:
-        """Yields the same pages as `Backend.load`, but synchronously.
+        """Yields all keys under the prefix as of the revision, in pages. It is the synchronous form of `Backend.load`.
 
-        The caller must read them in one event-loop iteration, since a leader's snapshot may replace the store in the
-        next.
+        The caller must read all pages within one event-loop iteration, because a snapshot from the leader may replace
+        the store afterwards.
         """
 
     @abstractmethod
@@ -124,7 +130,7 @@ class Ensemble(ABC):
 
     @abstractmethod
     def check_removal(self, member_id: int) -> None:
-        """Raises MembershipRefused if the cluster could not work without this member now. It changes nothing."""
+        """Raises MembershipRefused if the cluster could not work now without `member_id`. It changes nothing."""
 
     @abstractmethod
     async def remove_member(self, member_id: int) -> None:
@@ -136,7 +142,7 @@ class Ensemble(ABC):
 
     @abstractmethod
     async def promote_member(self, member_id: int) -> None:
-        """Makes a learner that has caught up a voter. Raises MembershipRefused."""
+        """Promotes a learner to a voter. The learner must have caught up. Raises MembershipRefused."""
 
     @abstractmethod
     def followers(self) -> list[Follower]:
@@ -144,7 +150,10 @@ class Ensemble(ABC):
 
     @abstractmethod
     def proposal_bytes(self) -> tuple[int, int, int]:
-        """Returns the sizes of the last, the smallest and the largest write to the log. All are -1 before the first."""
+        """Returns the sizes of the last, the smallest and the largest write to the Raft log.
+
+        All three are -1 before the first write.
+        """
 
     @abstractmethod
     def join(self, listener: EnsembleListener) -> None:
@@ -152,4 +161,4 @@ class Ensemble(ABC):
 
     @abstractmethod
     def send(self, member_id: int, data: bytes) -> bool:
-        """Sends data to that member's server. Returns False if there is no connection or buffer space."""
+        """Sends data to the server `member_id`. Returns False if that server is not connected or the buffer is full."""

@@ -1,4 +1,4 @@
-"""The settings with which a server starts its member of an ensemble."""
+"""The settings with which a server of an ensemble starts its embedded Raft member."""
 
 from dataclasses import dataclass
 
@@ -21,10 +21,13 @@ class EnsembleSettings:
     learners: frozenset[str] = frozenset()
     """The names of the initial members that do not vote."""
     client_url: str = ""
-    """This server's address for ZooKeeper clients. Once it is published, the others know that the member has started.
+    """This server's address for ZooKeeper clients.
+
+    The server publishes it in the Raft member list, which shows the other servers that this server has started.
     """
     has_roster: bool = False
-    """True if the members come from `server.N` lines, which name them but do not state whether the cluster is new."""
+    """True if the member list comes from `server.N` lines. Unlike etcd's flags, they do not say if the cluster is new.
+    """
     is_own_url_guessed: bool = False
     """True if this server's own `server.N` line has a wildcard address, so its peer URL is a guess."""
     peer_cert_file: str = ""

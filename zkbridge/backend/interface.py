@@ -1,9 +1,10 @@
-"""The abstract store that a server writes to, the listeners that the store notifies, and the values that they pass.
+"""The abstract key-value store that a server writes to, the listeners that the store notifies, and their arguments.
 
 Invariants:
-1. The sink receives every revision above the one that `subscribe` returned, in order and exactly once. A revision that
-   changes only keys outside the prefix arrives without events, so that the zxid advances.
-2. Each write's token is passed to exactly one of `writes_applied`, `write_refused` and `write_dropped`.
+1. The `RevisionSink` receives every revision above the one that `subscribe` returned, in order and exactly once. A
+   revision that changes only keys outside the tree's prefix arrives without events, so that the zxid still advances.
+2. The `WriteToken` that identifies a write is passed to exactly one of `writes_applied`, `write_refused` and
+   `write_dropped`.
 3. All calls in both directions run on one event loop. Nothing here is thread-safe.
 """
 
@@ -19,27 +20,35 @@ from zkbridge.summary import Summary
 REFUSED_NO_SPACE: Final = "no space is left on the disk of the data directory"
 """The reason that the store gives while it refuses writes because its disk is full."""
 REFUSED_FENCE: Final = "fence"
-"""A write was refused because the fence key has changed. Either this writer was deposed, or an earlier write was
-refused with `REFUSED_SESSION`.
+"""The reason given for a write that failed because the fence key, which names the one server that may write, changed.
+
+Either another server has taken over, or an earlier write of this server failed with `REFUSED_SESSION`.
 """
 REFUSED_SESSION: Final = "session"
-"""A write was refused because its session's key no longer exists.
+"""The reason given for a write that failed because its session's key no longer exists.
 
-The same transaction put the fence key, so all later writes under the old fence are refused with `REFUSED_FENCE`. The
-revision that comes with the refusal is the new fence.
+Later writes in flight may depend on the failed write. So the failed transaction puts the fence key, which every write
+requires to be unchanged, and those writes fail with `REFUSED_FENCE`. The revision reported with this reason is the
+fence key's new mod_revision.
 """
 
 BRIDGES_MAX: Final = 127
-"""The highest server number. It is the top byte of a session id, which is an etcd lease id and must be positive."""
+"""The highest number that a server on an external etcd can have.
+
+The number is the top byte of the server's session ids. A session id is also an etcd lease id, so it must be positive.
+"""
 
 
 def is_bridge_name(name: bytes) -> bool:
-    """Returns True if a key's suffix has the form of a server number. etcd clients' keys may share the prefix."""
+    """Returns True if `name`, the last part of a key, is a server's number: one to three digits.
+
+    The check is needed because etcd clients may put their own keys under the same prefix.
+    """
     return len(name) <= len(str(BRIDGES_MAX)) and name.isdigit()
 
 
 class BackendError(Exception):
-    """The store cannot be opened, has failed, or refused to read at a revision that it handed out."""
+    """The store cannot be opened, has failed, or cannot read at a revision that it reported earlier."""
 
 
 class RevisionGone(BackendError):
@@ -123,9 +132,10 @@ class StoreStatistics:
 
 @final
 class Fence:
-    """A writer's claim on the tree: the fence key, its expected mod_revision, and the value that names the writer.
+    """A server's exclusive right to write, as a key (the fence key) and the mod_revision that this key must still have.
 
-    Reuse one object for as long as the fence is valid, because the backend caches its compares by object identity.
+    `value` is the key's value, which names the server. Reuse one object for as long as the right lasts, because the
+    backend caches its compares by object identity.
     """
 
     __slots__ = ("key", "revision", "value")
@@ -141,7 +151,7 @@ class Fence:
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class WriteToken:
-    """Identifies a write in flight. The caller submits it with the write, and the store returns it with the outcome."""
+    """An opaque handle for a write. The caller submits it with the write, and the store returns it with the result."""
 
     __slots__ = ()
 
@@ -154,27 +164,28 @@ class BarrierToken(ABC):
 
     @abstractmethod
     def barrier_reached(self, revision: int) -> None:
-        """Called when the sink has received every revision that was committed when the barrier was requested."""
+        """Called when this server has applied every revision that was committed when the read was requested."""
 
     @abstractmethod
     def barrier_dropped(self, reason: str) -> None:
-        """Called if the store cannot complete the barrier, for example because the leader changed or it is stopping."""
+        """Called if the linearizable read failed, for example because the leader changed or the store is stopping."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class RevisionSink(ABC):
-    """Receives the revisions of any store, and the outcomes of this server's writes.
+    """The server's listener for the store's revisions, and for the results of the server's own writes.
 
-    Calls are direct, on the loop, and must not await; an exception out of one stops the store.
+    The store calls these methods synchronously on the event loop. An exception from a method stops the store.
     """
 
     __slots__ = ()
 
     @abstractmethod
     def writes_applied(self, revision: int, tokens: list[WriteToken]) -> None:
-        """Reports a revision that this server's own writes made. It has no events, since the plans hold the changes.
+        """Reports that this server's own writes were applied at `revision`.
 
-        `tokens` is in submission order, and has several entries if the writes shared one transaction.
+        No events are passed, because the server already knows its own changes. `tokens` identifies the writes, in
+        submission order. It has several entries if the writes shared one transaction.
         """
 
     @abstractmethod
@@ -183,31 +194,29 @@ class RevisionSink(ABC):
 
     @abstractmethod
     def state_read(self, pairs: list[StoreEvent]) -> None:
-        """Delivers one page of keys during a reload, which replaces missed revisions. `state_replaced` follows the
-        last.
+        """Delivers one page of keys while the whole tree is reloaded because revisions were missed.
+
+        The store calls `state_replaced` after the last page.
         """
 
     @abstractmethod
     def state_replaced(self, revision: int) -> None:
-        """Ends a reload. The pages passed to `state_read` are the complete state at `revision`."""
+        """Ends a reload of the tree. The pages passed to `state_read` are the store's complete state at `revision`."""
 
     @abstractmethod
     def write_refused(self, token: WriteToken, reason: str, revision: int) -> None:
         """Reports that the store rejected a write, which therefore had no effect.
 
-        A fenced store gives one of these reasons (see `external.interface` for those of an external store):
-        - `REFUSED_FENCE`, with `revision` 0.
-        - `REFUSED_SESSION`, with the new fence as `revision`. The sink has just received that revision as an event of
-          the fence key.
-        - The store's own error text. The fence is unchanged, so writes planned on top of this one may have been
-          applied.
+        The embedded store gives one of these reasons (see `external.interface` for the reasons of an external etcd):
+        - `REFUSED_FENCE`: the fence key, which names the one server that may write, has changed. `revision` is 0.
+        - `REFUSED_SESSION`: the session is gone. The transaction put the fence key at `revision`, and this listener has
+          just received that event.
+        - The text of a store error. Later writes that depend on the rejected write may still have been applied.
         """
 
     @abstractmethod
     def write_dropped(self, token: WriteToken, reason: str, had_no_effect: bool) -> None:
-        """Reports that the store gave up on a write. With `had_no_effect` it had no effect, otherwise its outcome is
-        unknown.
-        """
+        """Reports that the store gave up on a write. Unless `had_no_effect` is set, it may have been applied."""
 
     @abstractmethod
     def batch_applied(self) -> None:
@@ -216,37 +225,44 @@ class RevisionSink(ABC):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class FencedStoreListener(ABC):
-    """Receives the notifications that only a `FencedBackend` sends. The rules of `RevisionSink` apply."""
+    """Receives the notifications that only the embedded store sends, such as lease expiries and a full disk.
+
+    The store calls these methods synchronously on the event loop. An exception from a method stops the store.
+    """
 
     __slots__ = ()
 
     @abstractmethod
     def decision_applied(self, revision: int, events: list[StoreEvent], note: bytes) -> None:
-        """Reports a revision that another server made as the writer, with the `note` that describes its changes.
+        """Reports a transaction that another server committed as the leader, with the metadata (`note`) that it
+        attached.
 
-        The sink does not receive this revision. Without events the transaction changed nothing, and `revision` repeats
-        the previous one.
+        The `RevisionSink` does not receive this revision. If `events` is empty, the transaction changed nothing, and
+        `revision` is the same as the previous revision.
         """
 
     @abstractmethod
     def foreign_write_submitted(self, intervals: list[tuple[bytes, bytes]]) -> None:
-        """Announces an etcd client's write, which the store will apply after the writes submitted so far.
+        """Announces that an etcd client has submitted a write, which is not applied yet.
 
-        Writes submitted later are applied after it. It may change the keys in `intervals`, which are pairs of key and
-        range end as in etcd's requests.
+        The store applies that write after the writes submitted so far, and before all later writes. The write may
+        change the keys in `intervals`, which are pairs of key and range end as in etcd's requests.
         """
 
     @abstractmethod
     def leases_expired(self, lease_ids: list[int]) -> list[int]:
-        """Reports expired leases, and returns those that the listener will revoke after it has closed their sessions.
+        """Reports expired leases. Returns the leases that the server will revoke itself, after closing their sessions.
 
-        The store revokes the others. It reports a lease again every few seconds until it is revoked, in case the close
-        was lost.
+        The store revokes the other leases. It reports a lease again every few seconds until the lease is revoked, in
+        case the write that closes the session was lost.
         """
 
     @abstractmethod
     def write_state_changed(self, reason: str | None) -> None:
-        """Reports why the store drops writes from now on, such as a full disk. None means that writes work again."""
+        """Reports that the store has stopped accepting writes, for example because its disk is full.
+
+        A `reason` of None means that the store accepts writes again.
+        """
 
     @abstractmethod
     def backend_failed(self, error: BaseException) -> None:
@@ -255,13 +271,16 @@ class FencedStoreListener(ABC):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class LeadershipListener(ABC):
-    """Receives the changes of leader that this server's member observes."""
+    """Receives the changes of Raft leader that this server observes."""
 
     __slots__ = ()
 
     @abstractmethod
     def leadership_changed(self, leader_id: int, is_writer: bool) -> None:
-        """Reports the leader, or 0 if unknown. With `is_writer` this server may put the fence until the next call."""
+        """Reports the Raft leader's member id, or 0 if no leader is known.
+
+        `is_writer` is True if this server is the leader and may start to commit writes. That holds until the next call.
+        """
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -286,11 +305,11 @@ class Backend(ABC):
         return ""
 
     def is_catching_up(self) -> bool:
-        """Returns True while this server's member is receiving a snapshot. A store without a local member never is."""
+        """Returns True while this server is receiving a Raft snapshot. Always False with an external etcd."""
         return False
 
     def is_out_of_space(self) -> bool:
-        """Returns True while a full local disk blocks writes. This never applies to a store without a local disk."""
+        """Returns True while a full local disk blocks writes. Always False with an external etcd."""
         return False
 
     @abstractmethod
@@ -310,7 +329,7 @@ class Backend(ABC):
 
     @abstractmethod
     def grant_lease(self, lease_id: int, ttl_s: int) -> None:
-        """Creates a lease before any later write can use it. An existing lease is left unchanged."""
+        """Creates a lease, in time for any write submitted after this call. An existing lease is left unchanged."""
 
     @abstractmethod
     def revoke_lease(self, lease_id: int) -> None:
@@ -321,7 +340,7 @@ class Backend(ABC):
         """Restarts the TTL of each lease. Unknown leases are ignored."""
 
     def expiry_delay_ms(self) -> int:
-        """Returns how long session expiry must be postponed because the store's members were recently paused."""
+        """Returns how long to postpone session expiry because a server of the ensemble was recently paused."""
         return 0
 
     def statistics(self) -> StoreStatistics | None:
@@ -329,7 +348,7 @@ class Backend(ABC):
         return None
 
     def reset_statistics(self) -> None:  # noqa: B027  # an external store has no statistics
-        """Resets the summaries in `statistics`, for ZooKeeper's `srst`."""
+        """Resets the timings that `statistics` returns, for ZooKeeper's four-letter word `srst`."""
 
     @abstractmethod
     def request_barrier(self, token: BarrierToken) -> None: ...
@@ -337,30 +356,45 @@ class Backend(ABC):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class FencedBackend(Backend):
-    """A store with one writer at a time, which decides writes in the order in which they were submitted."""
+    """A store that only one server may write to at a time, and that applies writes in submission order.
+
+    A server gains that right by putting the fence key, and each of its writes checks that the key is unchanged.
+    """
 
     __slots__ = ()
 
     @property
     @abstractmethod
     def member_id(self) -> int:
-        """The id of this server's member. It is 0 while the member bootstraps, and final once the store is writable."""
+        """This server's Raft member id. It is 0 while the cluster is forming, and final once the store is writable."""
 
     @abstractmethod
     def has_other_members(self) -> bool:
-        """Returns True if the cluster has another member. If not, notes have no reader and no other writer exists."""
+        """Returns True if the Raft cluster has more than one member.
+
+        A sole member cannot be replaced as leader, and need not describe its transactions to other servers.
+        """
 
     @abstractmethod
     def subscribe(self, sink: RevisionSink, listener: FencedStoreListener, prefix: bytes) -> int:
-        """Reports every later revision, with the events of the keys under the prefix. Returns the current revision."""
+        """Registers the listeners, and returns the current revision.
+
+        `sink` receives every later revision, with the events of the keys under `prefix`.
+        """
 
     @abstractmethod
     def watch_leadership(self, listener: LeadershipListener) -> None:
-        """Reports the current leader and every change. Until this call the member avoids becoming the leader."""
+        """Reports the current Raft leader and every later change of leader to `listener`.
+
+        Until this method is called, this server avoids becoming the leader.
+        """
 
     @abstractmethod
     def take_over(self, fence_key: bytes, value: bytes, token: WriteToken) -> None:
-        """Puts the fence key to make this server the writer. The revision reported with `token` is the new fence."""
+        """Claims the sole right to write for this server, by putting `fence_key`.
+
+        The store reports the put's revision with `token`. Later writes pass that revision in their `Fence`.
+        """
 
     @abstractmethod
     def submit(
@@ -374,7 +408,7 @@ class FencedBackend(Backend):
     ) -> None:
         """Submits one transaction with the `deletes` and the `puts`, which are triples of key, value and lease.
 
-        It takes effect if the fence is unchanged and `session_key`, if given, exists. If only the session's key is
-        missing, it puts the fence key instead. No key may occur twice. The other servers receive `note` with the
-        revision.
+        The transaction takes effect if the key in `fence` is unchanged and `session_key`, if given, exists. If only the
+        session's key is missing, the transaction puts the fence key instead, which fails all later writes in flight. No
+        key may occur twice. `note` is metadata that the other servers receive with the revision.
         """

@@ -1,8 +1,8 @@
-"""Converts a store's histograms to the summaries that `mntr` reports, counted since the last `srst`.
+"""Converts the store's latency histograms to the summaries that `mntr` reports, counted since the last `srst`.
 
-Percentiles need single values, so each bucket is replaced by evenly spaced ones. For example, the bounds (0.001, 0.002)
-with the counts [3, 1, 0] mean three durations below 1 ms and one between 1 and 2 ms. As four values in whole
-milliseconds, they are 0, 0, 0 and 1.
+Percentiles are computed from individual samples, so each bucket is replaced by samples that are evenly spaced within
+it. For example, the bounds (0.001, 0.002) with the counts [3, 1, 0] mean three durations below 1 ms and one between 1
+and 2 ms. As four samples in whole milliseconds, they are 0, 0, 0 and 1.
 """
 
 from collections.abc import Sequence
@@ -11,7 +11,7 @@ from typing import Final, final
 from zkbridge.summary import Summary
 
 SPREAD_VALUES: Final = 400
-"""The number of sample values that represent a histogram. It is enough for the 99th percentile."""
+"""The number of samples that are generated to approximate a histogram. It is enough for the 99th percentile."""
 
 
 @final

@@ -1,15 +1,16 @@
 """Encodes the messages between the servers of an ensemble: forwarded requests and reports of session activity.
 
     data:     message ...
-    message:  length u32 (of what follows) | kind u8 | fields
+    message:  length u32 (of the remaining bytes) | kind u8 | fields
     text:     length u32 | bytes
 
-Requests follow an `UnderFence` message that names the fence known to their sender. The writer ignores requests under
-any other fence, because the sender will send its undecided requests again under the new one. Otherwise a writer that
-lost its role and regained it could execute a request twice.
+Each new leader puts a unique value in the fence key, so that value identifies one period of leadership. A follower
+sends the value that it knows (`UnderFence`) before its requests. The leader ignores requests sent under any other
+value, because the follower will resend its unanswered requests under the new value. Otherwise a server that lost and
+regained leadership could execute a request twice.
 
-Each request has its server's startup nonce and a sequence number. The writer accepts each number once, in order. The
-outcome returns through the Raft log (see `decisions`).
+Each request carries a sequence number and a nonce that its server chose at startup. The leader accepts each number
+once, in order. The request's result returns through the Raft log (see `decisions`).
 
 Invariant: decoding any bytes either returns messages or raises MessageFormatError.
 """
@@ -49,7 +50,7 @@ the number and the size of the entries are bounded.
 
 
 class MessageFormatError(Exception):
-    """The data is not a valid message of this version."""
+    """The bytes received from another server are not a valid message in this version of the protocol."""
 
 
 @mypyc_attr(acyclic=True)
@@ -62,7 +63,10 @@ class BridgeMessage:
 @final
 @mypyc_attr(acyclic=True)
 class UnderFence(BridgeMessage):
-    """Names the last fence that the sender has applied. It applies to the requests that follow this message."""
+    """Announces the period of leadership for which a follower's next requests are meant.
+
+    `value` is the latest value of the fence key that the sender has applied. Each new leader puts a unique value there.
+    """
 
     __slots__ = ("value",)
 
@@ -72,7 +76,7 @@ class UnderFence(BridgeMessage):
 
 @mypyc_attr(acyclic=True)
 class NumberedMessage(BridgeMessage):
-    """A forwarded request of a session. `nonce` and `number` identify its outcome in the Raft log."""
+    """A request that a follower forwards to the leader. `nonce` and `number` match it to its result in the Raft log."""
 
     __slots__ = ("nonce", "number", "session_id")
 
@@ -85,7 +89,7 @@ class NumberedMessage(BridgeMessage):
 @final
 @mypyc_attr(acyclic=True)
 class WriteRequest(NumberedMessage):
-    """A client's write that is forwarded to the writer. `frame` is the request exactly as the client sent it."""
+    """A client's write, forwarded to the leader. `frame` is the request exactly as the client sent it."""
 
     __slots__ = ("credentials", "frame", "opcode")
 
@@ -106,7 +110,7 @@ class WriteRequest(NumberedMessage):
 
 @mypyc_attr(acyclic=True)
 class SessionMessage(NumberedMessage):
-    """A request for a session on behalf of the sender's client. `timeout_ms` is the negotiated timeout."""
+    """A forwarded request to open or resume a client's session. `timeout_ms` is the negotiated session timeout."""
 
     __slots__ = ("password", "timeout_ms")
 
@@ -119,7 +123,7 @@ class SessionMessage(NumberedMessage):
 @final
 @mypyc_attr(acyclic=True)
 class OpenSession(SessionMessage):
-    """Asks the writer to create a new session."""
+    """Asks the leader to create a new session."""
 
     __slots__ = ()
 
@@ -127,7 +131,7 @@ class OpenSession(SessionMessage):
 @final
 @mypyc_attr(acyclic=True)
 class AttachSession(SessionMessage):
-    """Asks the writer to attach an existing session to the sender, because its client has reconnected there."""
+    """Asks the leader to move an existing session to the sending server, to which the client has reconnected."""
 
     __slots__ = ()
 
@@ -135,7 +139,10 @@ class AttachSession(SessionMessage):
 @final
 @mypyc_attr(acyclic=True)
 class SessionTouches(BridgeMessage):
-    """Lists the sessions that were active since the last report. The writer echoes `stamp` in `TouchesAcknowledged`."""
+    """A follower's report of the sessions that were active since its last report.
+
+    The leader echoes `stamp` in `TouchesAcknowledged`.
+    """
 
     __slots__ = ("session_ids", "stamp")
 
@@ -147,7 +154,7 @@ class SessionTouches(BridgeMessage):
 @final
 @mypyc_attr(acyclic=True)
 class TouchesAcknowledged(BridgeMessage):
-    """Confirms that the writer has processed the `SessionTouches` with this stamp."""
+    """The leader's acknowledgement of the session activity report (`SessionTouches`) that had this `stamp`."""
 
     __slots__ = ("stamp",)
 

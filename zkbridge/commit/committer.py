@@ -1,11 +1,11 @@
-"""The interface through which request handlers submit plans and the feed reports their outcomes, for any store.
+"""The interface for submitting plans to any store. A plan holds the etcd operations for one ZooKeeper write.
 
-A request is planned on a view of the tree that may prove to be wrong or stale. Some requests produce a reply but no
-plan, such as an error or a multi of checks. Their handler calls `confirm`, and sends the reply only once the view is
-known to be valid.
+A request is validated against a state of the tree that may be stale, or may include writes that later fail. Some
+requests produce a reply but no plan, such as a failed request or a multi of checks. The handler of such a request calls
+`confirm`, and sends the reply only once that state is known to be valid.
 
 Invariants:
-1. Each submitted or waiting `PendingWrite` gets exactly one of the calls `applied`, `refused` and `dropped`.
+1. Each `PendingWrite` callback object gets exactly one of the calls `applied`, `refused` and `dropped`.
 2. The writes of one session take effect in the order in which they were submitted.
 """
 
@@ -18,9 +18,9 @@ from zkbridge.plan.plan import PendingWrite, Plan
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Committer(ABC):
-    """Submits plans to the store and notifies their requests of the outcomes.
+    """Submits writes to the store, and reports each write's result to the request that caused it.
 
-    `last_sequence` counts the submitted plans, and `decided_sequence` the decided ones.
+    `last_sequence` counts the submitted writes, and `decided_sequence` the writes that have a result.
     """
 
     __slots__ = ("decided_sequence", "last_sequence")
@@ -34,61 +34,63 @@ class Committer(ABC):
     @property
     @abstractmethod
     def in_flight_count(self) -> int:
-        """The number of submitted plans that the store has not decided yet."""
+        """The number of writes that were submitted to the store and have no result yet."""
 
     def is_decided(self, sequence: int) -> bool:
-        """Returns True if all plans up to `sequence` are decided. If plans are unordered, none may be in flight."""
+        """Returns True if all writes with a sequence number up to `sequence` have a result.
+
+        This default suits a store that completes writes in any order: it returns True only if no write is in flight.
+        """
         return self.in_flight_count == 0
 
     @property
     @abstractmethod
     def can_submit(self) -> bool:
-        """True if requests may be planned and submitted now."""
+        """True if the committer accepts new writes now."""
 
     @abstractmethod
     def submit(self, plan: Plan, write: PendingWrite) -> None:
-        """Submits a plan that was just made on the overlay. `write` is notified of the outcome."""
+        """Submits the etcd operations of a write that was just validated. The callback `write` receives the result."""
 
     @abstractmethod
     def confirm(self, write: PendingWrite) -> bool:
-        """Returns True if a reply computed from the current view of the tree may be sent at once.
+        """Returns True if a reply that needs no write, such as an error, may be sent at once.
 
-        Otherwise `write` later gets `applied` if the view was valid, or `refused` if the reply must be computed again.
+        Otherwise the reply may rest on a stale or uncommitted state of the tree. The callback `write` then later gets
+        `applied` if that state was valid, or `refused` if the reply must be computed again.
         """
 
     @abstractmethod
     def add_session_waiter(self, session_id: int, write: PendingWrite) -> bool:
-        """Returns True if the session has no write in flight.
+        """Makes the callback `write` wait for the session's writes in flight. Returns True if no wait is needed.
 
-        Otherwise `write` gets `applied`, `plan_again` or `dropped` once all those writes are decided.
+        After a wait, `write` gets `applied`, `plan_again` or `dropped`.
         """
 
     def discard_planning(self) -> None:
-        """Discards the reads recorded by a planning step that ends in neither `submit` nor `confirm`.
+        """Cleans up after a request was validated but will be passed to neither `submit` nor `confirm`.
 
-        By default there is nothing to discard, since only the external committer records reads.
+        The default does nothing. Only the committer for an external etcd keeps such state: the znodes that were read.
         """
         return
 
-    # Called by the feed, which receives the store's notifications
+    # Called by the server when the store reports a result
 
     @abstractmethod
     def plan_applied(self, plan: Plan) -> None:
-        """Records that the store and the replica have applied the plan.
+        """Records that both the store and the in-memory tree have applied this write.
 
-        The feed calls `notify_applied` afterwards, once it has fired watches and updated sessions.
+        The caller then fires watches, updates sessions and calls `notify_applied`.
         """
 
     @abstractmethod
     def notify_applied(self, plan: Plan) -> None:
-        """Notifies the requests that wait for an applied plan, so that their replies can be sent."""
+        """Notifies the requests that wait for this applied write, so that their replies can be sent."""
 
     @abstractmethod
     def plan_refused(self, plan: Plan, reason: str, revision: int) -> None:
-        """Handles a plan that the store rejected without effect. Its request is planned again."""
+        """Handles a write that the store rejected. The write had no effect, so its request is validated and retried."""
 
     @abstractmethod
     def plan_dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
-        """Handles a plan that the store gave up on. With `had_no_effect` it had no effect, otherwise its outcome is
-        unknown.
-        """
+        """Handles a write that the store gave up on. Unless `had_no_effect` is set, it may have been applied."""

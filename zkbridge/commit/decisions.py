@@ -1,11 +1,12 @@
-"""Encodes the note that accompanies each of the writer's transactions in an ensemble's Raft log.
+"""Encodes the metadata (the note) that the leader attaches to each of its transactions in an ensemble's Raft log.
 
-The transaction holds the resulting keys. The note adds which request caused it and its steps, so that all replicas
-apply the same steps in the same order. The client's server builds its reply from the note, even if the writer has died
-by then. A request that changes nothing (an error, a multi of checks) has a note on an empty transaction.
+A transaction holds only the final values of its keys. The note adds the request that caused the transaction and the
+individual changes to the tree (the steps), so that all servers apply the same steps in the same order. The server that
+the client is connected to builds its reply from the note, even if the leader has died by then. A request that changes
+nothing (an error, a multi of checks) has a note on an empty transaction.
 
-Snapshots do not contain notes, because storing them would cost each forwarded write a record and its removal. So a
-server whose member skips log entries disconnects the clients whose writes were undecided.
+Snapshots do not contain notes, because each forwarded write would then have to store a record and later delete it. So a
+server that installs a snapshot disconnects the clients that still wait for the result of a write.
 
     note:         version u8 | member u64 | nonce u64 | number u64 | kind u8 | ANSWER or PLAN
     ANSWER:       code i32 | reply body
@@ -14,11 +15,12 @@ server whose member skips log entries disconnects the clients whose writes were 
     result:       type i32 | index of its step u32 (+1; 0: none)
     path, record: length u32 | bytes
 
-`member`, `nonce` and `number` identify a forwarded request. The number is 0 for the writer's own clients and tasks. A
-step's record is the znode's value as the store would hold it. It is omitted (FROM_STORE) if the transaction puts that
-very value.
+`member`, `nonce` and `number` identify a forwarded request. The number is 0 for the leader's own clients and tasks. A
+step's record is the znode's value in the store's encoding. The record is omitted (FROM_STORE) if the transaction puts
+the same value.
 
-Invariant: the decoded steps change a replica exactly as the writer's own steps do. A property test checks this.
+Invariant: the decoded steps change a follower's tree exactly as the original steps change the leader's tree. A property
+test checks this.
 """
 
 from collections.abc import Sequence
@@ -85,12 +87,15 @@ _FROM_STORE: Final = 2
 
 
 class DecisionFormatError(Exception):
-    """A note is malformed, or a later version of this program wrote it."""
+    """The metadata of a transaction in the Raft log is malformed, or was written by a later version of zkbridge."""
 
 
 @final
 class Origin:
-    """Identifies a forwarded request by its server's member id, that server's startup nonce and a sequence number."""
+    """Identifies a request that a follower forwarded to the leader.
+
+    It holds the follower's Raft member id, a nonce that the follower chose at startup, and a sequence number.
+    """
 
     __slots__ = ("member_id", "nonce", "number")
 
@@ -104,7 +109,7 @@ class Origin:
 
 
 NO_ORIGIN: Final = Origin(0, 0, 0)
-"""The origin of a write that was not forwarded, because the writer's own clients or tasks caused it."""
+"""The origin of a write that no follower forwarded, because it came from the leader's own clients or tasks."""
 
 
 @final
@@ -120,7 +125,11 @@ class Answer:
 
 @final
 class Decision:
-    """A decoded note. `outcome` is an `Answer`, or a plan that holds only what is needed to apply it and to reply."""
+    """The leader's result for one request, decoded from the metadata of a transaction in the Raft log.
+
+    `outcome` is an `Answer` if the request changed nothing. Otherwise it is a `Plan` with the changes to the tree and
+    the results for the reply, but without etcd operations.
+    """
 
     __slots__ = ("origin", "outcome")
 
@@ -133,13 +142,13 @@ class Decision:
 
 
 def encode_answer_note(origin: Origin, answer: Answer) -> bytes:
-    """Returns the note for a request that changed nothing. It is sent on an empty transaction."""
+    """Encodes the reply to a request that changed nothing, as metadata for an empty transaction in the Raft log."""
     head = _HEAD.pack(VERSION, origin.member_id, origin.nonce, origin.number, ANSWER)
     return head + _ANSWER.pack(answer.code) + answer.body
 
 
 def encode_plan_note(origin: Origin, plan: Plan) -> bytes:
-    """Returns the note that describes a plan's steps and results. It is sent on the plan's transaction."""
+    """Encodes a write's changes to the tree and its results, as metadata for the write's transaction."""
     results = plan.results
     parts: list[bytes] = [
         _PLAN_HEAD.pack(
@@ -227,15 +236,15 @@ def _encode_step(parts: list[bytes], change: Change, is_single: bool) -> None:
 
 
 def encode_note_prefix(member_id: int) -> bytes:
-    """Returns the first bytes of every note whose request was forwarded by this member's server."""
+    """Returns the bytes with which a transaction's metadata begins if the given Raft member forwarded the request."""
     return _NOTE_PREFIX.pack(VERSION, member_id)
 
 
 def decode_decision(note: bytes, events: Sequence[StoreEvent], keyspace: Keyspace, own_head: bytes) -> Decision:
-    """Decodes a note, given the `events` of its transaction. Raises DecisionFormatError.
+    """Decodes the metadata (`note`) of a transaction that produced `events`. Raises DecisionFormatError.
 
-    The origin is decoded only if the note begins with `own_head`. Other servers do not reply, so they need neither the
-    origin nor any Stat.
+    The metadata begins with `own_head` if this server forwarded the request. Only then does this server reply to the
+    client, so only then are the origin decoded and Stats requested.
     """
     try:
         version, kind = note[0], note[_HEAD_BYTES - 1]
@@ -278,9 +287,7 @@ def _decode_plan(note: bytes, events: Sequence[StoreEvent], keyspace: Keyspace, 
 
 
 def _stored_value(events: Sequence[StoreEvent], key: bytes) -> bytes:
-    """Returns the value that the transaction put for `key`. A linear search is enough, as few plans have over two
-    events.
-    """
+    """Returns the value that the transaction put for `key`. Most writes have at most two events, so a scan suffices."""
     for event in events:
         if event.is_put and event.key == key:
             return event.value

@@ -1,31 +1,33 @@
-"""The external mode's committer, which uses optimistic concurrency: any number of servers write to one store.
+"""Commits writes to an external etcd with optimistic concurrency, so that any number of servers can write.
 
-A request is planned on the replica alone, never on plans in flight. Its transaction is applied only if each key that
-the plan reads or writes still has the mod_revision that the replica holds for it (`keyspace.revisions`). These compares
-are its guards. A lost race therefore affects one plan, since no other was built on it. Its request is planned again
-once the replica has caught up.
+A request becomes a plan: the etcd operations for one ZooKeeper write. The plan is computed from the in-memory tree
+alone, ignoring writes in flight. Its transaction succeeds only if each key that the plan reads or writes still has the
+mod_revision that this server last saw (`keyspace.revisions`). These compares are the plan's guards. A conflict with
+another server therefore fails only one plan. Its request is planned again once the in-memory tree has caught up.
 
-    the replica is at revision 41, and plan 1, which writes c/a, is in flight
+Below, n/a is the key of the znode /a, and c/a is the key that changes with the children of /a:
+
+    the tree is at revision 41, and plan 1, which writes c/a, is in flight
     plan 2 reads n/a and n/a/b, writes c/a    waits, because plan 1 is about to change a key that it depends on
     plan 3 reads and writes n/d               is sent at once, possibly in one transaction with plan 1
 
-A plan could be built on one in flight by comparing each key's `version`, which is predictable, unlike its mod_revision.
+A plan could build on a plan in flight by comparing each key's `version`, which is predictable, unlike its mod_revision.
 That is not done, for three reasons:
-1. If the first plan loses a race, all plans built on it lose too. Two servers that create children of one parent would
-   keep discarding each other's whole pipelines.
-2. gRPC calls are unordered, so a dependent transaction may overtake the first and fail even without another writer. In
+1. If the first plan fails, all plans built on it fail too. Two servers that create children of one parent would keep
+   discarding each other's whole pipelines.
+2. gRPC calls are unordered, so a dependent transaction may overtake the first and fail even without another server. In
    a trial with 16 parents, most transactions failed that way.
 3. It would save only one round trip for consecutive writes to one key. All other writes already share transactions.
 
-A plan also fails its guards if the replica has missed an event. The two cases can be distinguished once the replica has
-reached the revision of the failed transaction. After a real race, one of the guarded keys has changed in the replica.
-If none has, the tree is reloaded.
+Guards also fail if this server has missed a watch event. To detect that, the server waits until it has applied the
+revision at which the transaction failed. After a real conflict, the server has then seen one of the guarded keys
+change. Otherwise it reloads the tree.
 
 Invariants:
-1. The overlay is empty between two planning steps. It only shows the replica and records which znodes are read.
-2. No plan reads or writes a key that an undecided plan writes. It may write a key that an older plan reads. The older
-   plan may then lose a race, which costs it a round trip.
-3. A session's close waits until its other writes are decided, so that it sees all its ephemerals.
+1. The overlay, which holds uncommitted changes and records which znodes are read, is empty between two requests.
+2. No plan reads or writes a key that a plan in flight writes. A plan may write a key that an older plan reads. The
+   older plan may then fail, which costs it a round trip.
+3. A session's close waits for the results of the session's other writes, so that the close sees all ephemerals.
 """
 
 from collections import deque
@@ -47,23 +49,27 @@ from zkbridge.tree.overlay import Overlay
 from zkbridge.tree.znode import is_session_owner
 
 CLOSE_OPERATIONS_MAX: Final = 100
-"""The most keys that a session's close changes in one transaction, unless the store's limit is lower. A larger session
-is closed by revoking its lease.
+"""The maximum number of keys that one transaction changes to close a session, unless etcd's limit is lower.
+
+A session with more keys is closed by revoking its lease.
 """
 VIEW_CHECK_BYTES_MAX: Final = 64 << 10
-"""The size limit of the guards that confirm a reply. A reply with larger or too many guards waits for a barrier."""
+"""The size limit, in bytes, of the etcd compares that check whether a reply was computed from current data.
+
+A reply that would need larger compares waits for a linearizable read instead.
+"""
 _CHILDREN_SCANNED_MAX: Final = 100
 _SEQUENCE_DIGITS: Final = 10
 _UNEXPLAINED_LOSS: Final = "a transaction's compares failed, though the watch reported no change of their keys"
 CREATES: Final = frozenset({opcodes.CREATE, opcodes.CREATE2, opcodes.CREATE_CONTAINER, opcodes.CREATE_TTL})
-"""The opcodes that create a znode. Their requests begin with the path, and their plans put the new znode first."""
+"""The opcodes that create a znode. Each such request begins with the path, and its first put is the new znode."""
 
 
 @final
 class Obstacle:
-    """A conflict that delays a new plan: `plan` is in flight and writes `key`.
+    """A conflict that delays a new write: the write `plan` is in flight and changes `key`, which the new write uses.
 
-    An empty key means that the new plan waits for all writes of `plan`'s session.
+    If `key` is empty, the new write instead waits for all writes of the session that submitted `plan`.
     """
 
     __slots__ = ("key", "plan")
@@ -75,7 +81,7 @@ class Obstacle:
 
 @final
 class _Waiter:
-    """A request that will be planned again when a conflicting plan is decided."""
+    """A request that will be retried once a conflicting write in flight has a result."""
 
     __slots__ = ("plan", "write")
 
@@ -86,10 +92,10 @@ class _Waiter:
 
 @final
 class _ViewCheck(ViewToken):
-    """A reply without a plan that waits while etcd checks the keys from which it was computed.
+    """Holds back a reply that needs no write, while etcd checks that the keys read for the reply are unchanged.
 
-    With `is_outdated` an earlier check has failed, and `guards` holds only the keys that had not changed. Once these
-    hold, the reply is recomputed and sent without another check, since the checks might never end on a busy key.
+    `is_outdated` means that an earlier check failed, and that `guards` holds only the keys that had not changed. If
+    this check passes, the reply is recomputed and sent unchecked, because checks of a busy key might fail forever.
     """
 
     __slots__ = ("_committer", "_guards", "_is_outdated", "_view", "_write")
@@ -123,7 +129,10 @@ class _ViewCheck(ViewToken):
 
 @final
 class _Barrier(BarrierToken):
-    """Recomputes a reply once a barrier shows that the replica is current. Used if guards cannot confirm it."""
+    """Recomputes and sends a reply after a linearizable read has brought the in-memory tree up to date.
+
+    This is the fallback for a reply that etcd compares cannot verify.
+    """
 
     __slots__ = ("_committer", "_write")
 
@@ -140,9 +149,9 @@ class _Barrier(BarrierToken):
 
 @final
 class ExternalCommitter(Committer):
-    """Submits plans as guarded writes, and delays those that conflict with a plan in flight.
+    """Submits writes to etcd as conditional transactions, and delays a write that conflicts with a write in flight.
 
-    Its overlay must record reads, because the guards are derived from them.
+    `overlay` must record which znodes each request reads, because the transaction's compares are derived from them.
     """
 
     __slots__ = (
@@ -184,23 +193,26 @@ class ExternalCommitter(Committer):
         return self._is_open
 
     def open(self) -> None:
-        """Allows submissions, once the replica is loaded and etcd is reachable."""
+        """Starts to accept writes. Call it once the tree is loaded and etcd is reachable."""
         self._is_open = True
 
     def close(self) -> None:
-        """Stops new submissions while etcd is unreachable."""
+        """Stops accepting writes, because etcd is unreachable."""
         self._is_open = False
 
     def submit(self, plan: Plan, write: PendingWrite) -> None:
-        """Submits a plan. If it conflicts with one in flight, `write` later gets `refused` and `plan_again`."""
+        """Submits the write `plan`, unless it conflicts with a write in flight.
+
+        After a conflict, the callback `write` later gets `refused` and `plan_again`, which retry the request.
+        """
         obstacle = self.submit_if_free(plan, write)
         if obstacle is not None:
             self.wait_behind(obstacle, plan, write)
 
     def submit_if_free(self, plan: Plan, write: PendingWrite) -> Obstacle | None:
-        """Submits the plan and returns None. If a plan in flight conflicts with it, returns that conflict instead."""
+        """Submits the write `plan` and returns None. If a write in flight conflicts, returns that conflict instead."""
         guards = self._guards_of(plan)
-        self._overlay.clear()  # I1
+        self._overlay.clear()  # invariant 1
         obstacle = self._obstacle_to(plan, guards)
         if obstacle is not None:
             return obstacle
@@ -226,9 +238,9 @@ class ExternalCommitter(Committer):
     def _close_in_steps(self, plan: Plan) -> GuardedWrite:
         """Returns the write that closes a session with more ephemerals than one transaction can delete.
 
-        The write clears the session's password, so that no client can resume it. Revoking the lease then deletes all
-        its keys in one revision, and the replica is updated from that revision's events. The parents' pzxid is repaired
-        afterwards, and stays stale if every server dies first.
+        The write clears the session's password, so that no client can resume the session. The lease is revoked next,
+        which deletes the session's keys in one revision, and that revision's events update the in-memory tree. A later
+        write repairs the parents' pzxid, which stays stale if every server dies before that write.
         """
         session_key = plan.session_key
         assert session_key is not None
@@ -240,12 +252,15 @@ class ExternalCommitter(Committer):
         return GuardedWrite(plan.guards, puts, [], plan.session_id, plan, plan.session_id)
 
     def obstacle_at(self, key: bytes) -> Obstacle | None:
-        """Returns the conflict with the plan in flight that writes `key`, or None if there is no such plan."""
+        """Returns an `Obstacle` that names the write in flight that changes `key`, or None if no write changes it."""
         holder = self._writers.get(key)
         return None if holder is None else Obstacle(holder, key)
 
     def wait_behind(self, obstacle: Obstacle, plan: Plan, write: PendingWrite) -> None:
-        """Queues `write`, which gets `refused` and then `plan_again` once the conflicting plan is decided."""
+        """Delays a request until the conflicting write in `obstacle` has a result.
+
+        The callback `write` then gets `refused` and `plan_again`, which retry the request.
+        """
         by_key = self._waiters.get(obstacle.plan.seq)
         if by_key is None:
             by_key = self._waiters[obstacle.plan.seq] = {}
@@ -258,10 +273,14 @@ class ExternalCommitter(Committer):
         return self.confirm_codes(write, ())
 
     def confirm_codes(self, write: PendingWrite, codes: Sequence[int]) -> bool:
-        """Like `confirm`, for a reply with these error codes. They decide whether the children keys need guards too."""
+        """Returns True if a reply with these error codes may be sent at once. Otherwise has etcd verify it first.
+
+        See `Committer.confirm`. NOT_EMPTY, and NODE_EXISTS for a sequential name, depend on a znode's children, so for
+        these codes etcd also checks that the children are unchanged.
+        """
         replica = self._overlay.replica
         paths = self._overlay.take_reads()
-        self._overlay.clear()  # I1
+        self._overlay.clear()  # invariant 1
         if not paths or self._is_fresh:
             self._is_fresh = False
             return True
@@ -294,7 +313,11 @@ class ExternalCommitter(Committer):
             self._backend.submit(check)
 
     def view_check_failed(self, write: PendingWrite, guards: list[tuple[bytes, int]], view: int) -> None:
-        """Handles a failed check of a reply's guards, once the replica has reached the revision at which it failed."""
+        """Handles etcd's report that a waiting reply was computed from keys that have since changed.
+
+        `guards` holds those keys with their expected mod_revisions, and `view` is the zxid at which the check was sent.
+        The in-memory tree must already have reached the revision at which the check failed.
+        """
         unchanged = self._unchanged(guards, view)
         if not unchanged:
             self.answer_fresh(write)
@@ -312,29 +335,35 @@ class ExternalCommitter(Committer):
         return False
 
     def answer_fresh(self, write: PendingWrite) -> None:
-        """Recomputes a reply and sends it without a check. The replica must be at least as recent as the request."""
+        """Recomputes a reply and sends it without asking etcd to verify it.
+
+        The caller ensures that the data for the reply is at least as recent as the request.
+        """
         write.refused(_NO_PLAN)
         self._is_fresh = True
         write.plan_again()
         self._is_fresh = False
 
     def discard_planning(self) -> None:
-        """Discards the changes and the recorded reads of the last planning step."""
+        """Discards the uncommitted changes and the recorded reads of the request that was validated last."""
         self._overlay.take_reads()
-        self._overlay.clear()  # I1
+        self._overlay.clear()  # invariant 1
 
-    # Called by the feed, which receives the store's notifications
+    # Called by the server when the store reports a result
 
     def key_revisions(self) -> KeyRevisions:
-        """Returns the table from which transactions take their compares. The feed keeps it current."""
+        """Returns the table of each key's last seen mod_revision, from which transactions take their compares.
+
+        The caller must record the changes made by other servers in this table.
+        """
         return self._revisions
 
     def reload(self, reason: str) -> None:
-        """Reloads the tree, because the replica may have missed events."""
+        """Reloads the in-memory tree from etcd, because this server may have missed watch events."""
         self._backend.reload(reason)
 
     def plan_applied(self, plan: Plan) -> None:
-        # A close in steps has no changes left: the replica has received them as events.
+        # A session that was closed by revoking its lease has no changes left: they arrived as events.
         if plan.changes or plan.opcode != opcodes.CLOSE_SESSION:
             self._revisions.record_write(plan.puts, plan.deletes, self._overlay.replica.zxid)
         self._forget(plan)
@@ -359,7 +388,7 @@ class ExternalCommitter(Committer):
     # Guards and conflicts
 
     def _guards_of(self, plan: Plan) -> dict[bytes, int]:
-        """Returns the expected mod_revision of each key that the plan has read or will write."""
+        """Returns the expected mod_revision of each key that this write has read or will change."""
         keyspace = self._keyspace
         revisions = self._revisions
         guards: dict[bytes, int] = {}
@@ -391,7 +420,7 @@ class ExternalCommitter(Committer):
         return key, self._revisions.revision_of(key)
 
     def _unchanged(self, guards: list[tuple[bytes, int]], view: int) -> list[tuple[bytes, int]]:
-        """Returns the guards whose keys have certainly not changed in the replica since its zxid was `view`."""
+        """Returns the (key, mod_revision) pairs for the keys that this server has not seen change since zxid `view`."""
         return [
             (key, revision) for key, revision in guards if not self._revisions.may_have_changed(key, revision, view)
         ]
@@ -402,11 +431,11 @@ class ExternalCommitter(Committer):
             for key in guards:
                 holder = writers.get(key)
                 if holder is not None:
-                    return Obstacle(holder, key)  # I2
+                    return Obstacle(holder, key)  # invariant 2
         if plan.opcode == opcodes.CLOSE_SESSION:
             newest = self._newest.get(plan.session_id)
             if newest is not None:
-                return Obstacle(newest, b"")  # I3
+                return Obstacle(newest, b"")  # invariant 3
         return None
 
     def _forget(self, plan: Plan) -> None:
@@ -420,9 +449,10 @@ class ExternalCommitter(Committer):
             del self._newest[plan.session_id]
 
     def _wake(self, plan: Plan) -> None:
-        """Plans again, in order, the requests that waited for a decided plan.
+        """Retries, in order, the requests that waited for the result of the write `plan`.
 
-        As soon as one of them writes the contested key, the rest wait for that one, ahead of any later requests.
+        If a retried request writes the contested key, the remaining requests wait for that new write. They stay ahead
+        of requests that arrive later.
         """
         by_key = self._waiters.pop(plan.seq, None)
         if by_key is None:
@@ -441,4 +471,4 @@ class ExternalCommitter(Committer):
 
 
 _NO_PLAN: Final = Plan(opcodes.ERROR, 0, None, [], [], [], [])
-"""The empty plan that is passed to the callbacks of a request without a plan of its own."""
+"""A placeholder without operations, passed to the callbacks of a request that writes nothing."""

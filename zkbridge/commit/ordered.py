@@ -1,37 +1,39 @@
-"""The embedded store's committer: one writer has any number of plans in flight, and the store applies them in order.
+"""Commits writes to the embedded store, where one server submits all writes and the store applies them in order.
 
-Each plan is made on the overlay, which shows the replica plus all plans in flight. With a single writer, plans do not
-conflict, and clients that contend for one parent need no retries. A plan's revision is unknown until it is applied, so
-a request that must store the revision of a plan in flight, as setACL stores mzxid, waits for that plan.
+That server is the writer: the standalone server, or the leader of an ensemble. It turns each request into a plan, the
+etcd operations for one ZooKeeper write. It validates the request against the overlay, which is the in-memory tree plus
+the changes of all plans in flight. So plans never conflict, and clients that contend for one parent need no retries. A
+plan's revision is unknown until the plan is applied. A request that must store that revision, as setACL stores the
+mzxid, waits for the plan.
 
-Every transaction compares the writer's fence and, for a session's write, checks that the session's key exists. If that
-key is gone, the transaction puts the fence key instead. All later plans, which may depend on the refused one, then fail
-on the fence. Their requests are planned again from the replica (docs/design.md#writes-in-flight).
+Fencing. A server becomes the writer by putting the fence key, and every transaction checks that this key is unchanged.
+A session's transaction also checks that the session's key exists. If the session's key is gone, the transaction puts
+the fence key instead of writing. That fails all later plans in flight, which may depend on the refused plan. Their
+requests are planned again (docs/design.md#writes-in-flight).
 
     in flight: p4 p5 p6     p4 is applied
-                            p5 is refused (session), and its revision is the new fence
-                            p6 is refused (fence), and nothing is left in flight
-                            the overlay is cleared; the writes of p5 and p6 get `refused`, then `plan_again`
+                            p5 is refused, because its session is gone, and puts the fence key
+                            p6 is refused, because the fence key has changed
+                            the overlay is cleared; the requests of p5 and p6 get `refused`, then `plan_again`
 
-A reply without a plan of its own (an error, a check) follows the newest plan in flight and shares its outcome. If that
-plan is refused, the reply was computed from a state that never existed, and is computed again.
+Replies that need no write. An error or a multi of checks waits for the newest plan in flight. If that plan is refused,
+the reply was computed from a state that never existed, and is computed again. In an ensemble, if no plan is in flight,
+the reply waits for an empty transaction. This keeps a partitioned leader, which cannot know that it has been replaced,
+from replying with stale data.
 
-In an ensemble, every transaction has a note that describes it to the other servers (`decisions`). There, a reply
-without a plan waits for an empty transaction if none is in flight. A partitioned writer cannot know that it has been
-replaced, and this keeps it from replying from stale state.
+Unplanned changes. The overlay does not show an etcd client's write to the tree's keys, or the revocation of an open
+session's lease. A plan applied after such a change could, for example, set a znode that no longer exists. So the
+committer submits an empty transaction, the marker, after the change, and accepts no plan until the marker has a result.
+By then the in-memory tree shows the change. If the store drops the marker, this server stops being the writer, and the
+next put of the fence key serves as the marker. The alternatives cost more: comparing each key read would slow every
+write, and putting the fence key would restart every session's timeout.
 
-The overlay does not show unplanned changes: an etcd client's write to the tree's keys, or the revocation of an open
-session's lease. A plan applied after such a change could, for example, set a znode that no longer exists. So an empty
-transaction follows the change, and nothing is planned until it is decided, when the replica shows the change. If the
-store drops that transaction, the committer gives up the fence, and the next take-over follows the change instead. The
-alternatives cost more: comparing each key read would slow every write, and moving the fence would restart every
-session's timeout.
+In an ensemble, every transaction also carries metadata that describes it to the other servers (see `decisions`).
 
 Invariants:
-1. `_in_flight` holds the submitted, undecided plans, oldest first, with consecutive sequence numbers.
-2. While the overlay may show refused or dropped plans, or lack an unplanned change, nothing is planned: `can_submit` is
-   false.
-3. The fence is replaced only by a revision that this writer's own transaction made.
+1. `_in_flight` holds the submitted plans that have no result yet, oldest first, with consecutive sequence numbers.
+2. `can_submit` is false while the overlay may show a failed plan or lack an unplanned change.
+3. The expected revision of the fence key is only ever set to a revision that this server's own transaction made.
 """
 
 from collections import deque
@@ -46,16 +48,17 @@ from zkbridge.tree.overlay import Overlay
 
 @final
 class TakeOver(WriteToken):
-    """The token of the transaction that puts the fence key and so makes this server the writer."""
+    """Identifies the transaction with which this server puts the fence key and so gains the sole right to write."""
 
     __slots__ = ()
 
 
 @final
 class OrderedCommitter(Committer):
-    """Submits plans in order under the writer's fence, and has them planned again after a refusal.
+    """Submits writes to the embedded store in order, and has the requests of rejected writes retried.
 
-    `is_deposed` means that the fence was lost or given up. Nothing can be submitted until the next take-over.
+    Each write is conditional on the fence key, which names the one server that may write. `is_deposed` means that this
+    server has lost or given up that right. It can then submit nothing until `take_over` succeeds again.
     """
 
     __slots__ = (
@@ -85,21 +88,29 @@ class OrderedCommitter(Committer):
         self._refused: list[Plan] = []
         self._is_overlay_invalid = False
         self._needs_marker = False
-        """True if an unplanned change is in flight that no transaction of this writer follows yet."""
+        """True if a change that bypassed this committer, such as an etcd client's write, is in flight, and no empty
+        transaction has been submitted after it yet.
+        """
         self._marker: Plan | None = None
-        """The empty plan that follows unplanned changes. There is one at a time, and it is the newest in flight."""
+        """The empty transaction that was submitted after an etcd client's write or a lease revocation, or None.
+
+        Its result shows that the change has been applied. No other write is submitted until then.
+        """
         self.is_deposed = False
 
     # Becoming the writer
 
     def take_over(self, fence_value: bytes) -> None:
-        """Puts the fence key with a value unique to this take-over. `fence_taken` follows once it is applied."""
+        """Claims the sole right to write, by putting the fence key with the unique `fence_value`.
+
+        The server calls `fence_taken` once the store has applied that put.
+        """
         self.fence_value = fence_value
         self._needs_marker = False
         self._backend.take_over(self.fence_key, fence_value, self.take_over_token)
 
     def fence_taken(self, token: WriteToken, revision: int) -> bool:
-        """Makes this committer the writer and returns True, if `token` is that of its take-over."""
+        """Starts to accept writes and returns True, if `token` identifies the put that `take_over` submitted."""
         if token is not self.take_over_token:
             return False
         self._fence = Fence(self.fence_key, revision, self.fence_value)
@@ -108,7 +119,7 @@ class OrderedCommitter(Committer):
         return True
 
     def lose_fence(self) -> None:
-        """Stops submitting, because another server will be the writer. The plans in flight are still decided."""
+        """Stops accepting writes, because another server will lead. The writes in flight still get their results."""
         self._fence = None
 
     # Plans
@@ -126,17 +137,17 @@ class OrderedCommitter(Committer):
 
     def submit(self, plan: Plan, write: PendingWrite) -> None:
         fence = self._fence
-        assert fence is not None and not self._refused and not self._is_overlay_invalid  # I2
+        assert fence is not None and not self._refused and not self._is_overlay_invalid  # invariant 2
         self._send(fence, plan, write)
 
     def foreign_write_submitted(self) -> None:
-        """Suspends planning until the replica shows the write that an etcd client has just submitted."""
+        """Stops accepting writes until the in-memory tree shows the write that an etcd client has just submitted."""
         self._suspend_planning()
 
     def revoke_session(self, session_id: int, waiter: PendingWrite) -> None:
-        """Ends an open session by revoking its lease, and suspends planning until the replica shows that.
+        """Ends an open session by revoking its lease, and accepts no writes until the in-memory tree shows the result.
 
-        `waiter` is notified at that point, unless this writer has lost the fence.
+        `waiter` is then notified, unless this server has lost the right to write.
         """
         self._backend.revoke_lease(session_id)
         self._suspend_planning()
@@ -167,7 +178,7 @@ class OrderedCommitter(Committer):
             self._backend.submit(fence, plan.session_key, plan.puts, plan.deletes, plan, note)
 
     def add_waiter(self, write: PendingWrite) -> None:
-        """Notifies `write` of the outcome of the newest plan in flight. There must be one."""
+        """Makes the callback `write` receive the result of the newest write in flight. A write must be in flight."""
         newest = self._in_flight[-1]
         waiters = newest.waiters
         if waiters is None:
@@ -191,30 +202,30 @@ class OrderedCommitter(Committer):
 
     def plan_applied(self, plan: Plan) -> None:
         oldest = self._in_flight.popleft()
-        assert oldest is plan  # I1
+        assert oldest is plan  # invariant 1
         self.decided_sequence = plan.seq
         self._overlay.settle(plan)
         if self._is_overlay_invalid and not self._in_flight:
             _plan_again(self._reset_overlay())
 
     def notify_applied(self, plan: Plan) -> None:
-        # Waiters go first: once `plan.write` is answered, its client may take a znode that a waiter waits for.
+        # Notify the waiters first. Once `plan.write` has replied, its client may take a znode that a waiter wants.
         if plan.waiters is not None:
             for waiter in plan.waiters:
                 waiter.applied(plan)
         plan.write.applied(plan)
 
     def plan_refused(self, plan: Plan, reason: str, revision: int) -> None:
-        """Handles a refused plan. All later plans under the same fence will be refused too."""
+        """Handles a write that the store rejected. The store will also reject all later writes that are in flight."""
         oldest = self._in_flight.popleft()
-        assert oldest is plan  # I1
+        assert oldest is plan  # invariant 1
         self.decided_sequence = plan.seq
         if reason == REFUSED_SESSION and self._fence is not None:
-            self._fence = Fence(self.fence_key, revision, self.fence_value)  # I3
+            self._fence = Fence(self.fence_key, revision, self.fence_value)  # invariant 3
         elif reason not in (REFUSED_FENCE, REFUSED_SESSION):
             raise AssertionError(f"the store refused a transaction that the planner considers valid: {reason}")
         elif not self._refused:
-            # No earlier refusal of this writer moved the fence, so another writer did.
+            # None of this server's own transactions has put the fence key, so another server has.
             self._fence = None
             self.is_deposed = True
         self._refused.append(plan)
@@ -234,9 +245,9 @@ class OrderedCommitter(Committer):
         _plan_again(refused)
 
     def _reset_overlay(self) -> list[Plan]:
-        """Clears the overlay of failed plans once nothing is in flight, which leaves only the replica's state (I2).
+        """Discards all uncommitted changes to the tree, once no write is in flight (invariant 2).
 
-        Notifies the refused plans' requests, and returns those plans so that the caller can have them planned again.
+        Reports `refused` to the requests of the rejected writes, and returns those writes for the caller to retry.
         """
         self._overlay.clear()
         self._is_overlay_invalid = False

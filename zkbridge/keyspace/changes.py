@@ -1,12 +1,12 @@
-"""Loads the tree from the store's keys, and converts the events of foreign revisions into tree changes.
+"""Loads the in-memory tree (the replica) from the store's keys, and converts the store's events into tree changes.
 
-Loading builds each znode directly from its two keys and their revisions. A foreign revision is one that this server did
-not plan. It is converted to `Change` objects so that watches fire. If a multi changed one key several times, only the
-final state is visible.
+Loading builds each znode directly from its two keys and their revisions. Events are converted only for a foreign
+revision, which is a revision made by another server, an etcd client or a lease expiry. The resulting `Change` objects
+update the tree and fire watches. If a multi changed one key several times, only the final state is visible.
 
 Invariants:
-1. Applying a revision's changes gives the same replica as loading the store at that revision, once
-   `plan_settle_parents` has updated the children keys that `unsettled_parents` lists.
+1. Applying a revision's changes gives the same tree as loading the store at that revision, once `plan_settle_parents`
+   has repaired the parents that `unsettled_parents` lists.
 2. Deletes come before creates. Children are deleted before their parents, and created after them.
 """
 
@@ -62,9 +62,9 @@ async def load_changes(
     revision: int,
     key_revisions: KeyRevisions | None = None,
 ) -> "ReplicaLoader":
-    """Loads an empty replica from the tree's keys at `revision`, which must arrive in key order.
+    """Fills the empty in-memory tree `replica` from `pages`, which hold the store's keys at `revision` in key order.
 
-    Returns the loader, whose attributes describe the other keys that it found. Raises KeyspaceError.
+    Returns the loader, whose attributes describe the keys that are not znodes or sessions. Raises KeyspaceError.
     """
     loader = ReplicaLoader(replica, keyspace)
     if key_revisions is not None:
@@ -79,10 +79,10 @@ async def load_changes(
 
 @final
 class ReplicaLoader:
-    """Fills an empty replica from pages of keys. They must be in key order, so that parents precede children.
+    """Fills an empty in-memory tree from pages of the store's keys. In key order, parents precede their children.
 
-    - `has_format` is True if the format key was found. A store that never held a tree has none.
-    - `fence_value` identifies the last writer.
+    - `has_format` is True if the schema version key was found. A store that never held a tree has no such key.
+    - `fence_value` is the value of the fence key, which names the last server that had the sole right to write.
     - `foreign_count` counts the skipped keys that do not belong to the tree, and `foreign_key` is the first of them.
     """
 
@@ -151,7 +151,7 @@ class ReplicaLoader:
             znode.mzxid = record.mzxid
 
     def _attach(self, path: str, record: ZnodeRecord, mod_revision: int, create_revision: int) -> Znode:
-        """Creates a znode from its record and adds it to its parent and to the replica's indexes."""
+        """Creates a znode from its decoded value, and adds the znode to its parent and to the tree's indexes."""
         replica = self._replica
         slash = path.rfind("/")
         parent_path = parent_of(path)
@@ -196,7 +196,7 @@ class ReplicaLoader:
 
 @final
 class ForeignPut:
-    """A put of a znode's key in a foreign revision, with its decoded value."""
+    """A put of a znode's key by another server or an etcd client, with the decoded value."""
 
     __slots__ = ("create_revision", "mod_revision", "path", "record")
 
@@ -209,7 +209,7 @@ class ForeignPut:
 
 @final
 class ForeignRevision:
-    """Groups the events of one foreign revision by kind, and filters out those that would corrupt the tree."""
+    """Decodes the events of a revision that this server did not write, and discards any that would corrupt the tree."""
 
     __slots__ = ("_is_open", "_keyspace", "_replica", "counts", "deleted", "problems", "put", "sessions")
 
@@ -223,10 +223,10 @@ class ForeignRevision:
         self._is_open: Final[dict[int, bool]] = {}
         """Maps each session that this revision opens to True, and each that it closes to False."""
         self.problems: Final[list[str]] = []
-        """One message for each ignored key that says why it was ignored."""
+        """One message for each key whose event was discarded, with the reason."""
 
     def add(self, event: StoreEvent) -> None:
-        """Decodes one event and adds it to its group. Raises KeyspaceError if the key or value is malformed."""
+        """Decodes one event and adds it to the list for its kind of key. Raises KeyspaceError if it is malformed."""
         kind_offset = len(self._keyspace.prefix)
         key = event.key
         kind = key[kind_offset]
@@ -278,7 +278,11 @@ class ForeignRevision:
                 self.counts.remove(change)
 
     def _invalid_reason(self, put: ForeignPut, owners: dict[str, int], deleting: set[str]) -> str:
-        """Returns why a put would make the tree invalid, or "". `owners` has the owners of the puts accepted so far."""
+        """Returns why applying `put` would make the tree invalid, or "" if the put is valid.
+
+        `owners` maps the paths of this revision's puts accepted so far to their ephemeral owners. `deleting` holds the
+        paths that this revision deletes.
+        """
         path = put.path
         znodes = self._replica.znodes
         present = path in znodes and path not in deleting
@@ -313,11 +317,11 @@ def changes_from_events(
     problems: list[str] | None = None,
     foreign_keys: list[bytes] | None = None,
 ) -> list[Change]:
-    """Converts the store's events of one foreign revision into changes of the tree.
+    """Converts the events of a revision that this server did not write into changes of the in-memory tree `replica`.
 
-    An etcd client can write anything below the prefix. Keys that do not belong to the tree are skipped, and those that
-    were put are appended to `foreign_keys`. A write that would make the tree invalid is ignored, with a message in
-    `problems`. The znode then stays as it was, and the server's next write to it repairs its key.
+    An etcd client can write anything below the tree's prefix. Keys that do not belong to the tree are skipped, and are
+    appended to `foreign_keys` if they were put. A write that would make the tree invalid is ignored, with a message in
+    `problems`. The znode then stays as it was, and the server's next write to that znode repairs its key.
     """
     kind_offset = len(keyspace.prefix)
     foreign = ForeignRevision(replica, keyspace)
@@ -362,12 +366,14 @@ def changes_from_events(
 
 
 def unsettled_parents(changes: Sequence[Change], replica: Replica, is_reloaded: bool = False) -> list[str]:
-    """Returns the znodes whose children key is out of date after `changes`. Call it before applying them.
+    """Returns the znodes whose stored pzxid and child counter will be out of date after `changes`.
 
-    1. A parent gained or lost a child without a put of its children key, because a lease expired or an etcd client
-       wrote only the child's key.
-    2. A znode got another czxid, which decides whether its children key is valid. This does not apply if `is_reloaded`,
-       because the children keys were then read too.
+    Call it before applying the changes. A znode keeps both numbers in a second key, its children key. That key becomes
+    out of date in two cases:
+    1. The znode gained or lost a child without a put of that key, because a lease expired or an etcd client wrote only
+       the child's key.
+    2. The znode got another czxid, which decides whether that key is valid. This case does not apply after a reload of
+       the whole tree (`is_reloaded`), because the children keys were then read too.
     """
     settled: set[str] = set()
     deleted: set[str] = set()
@@ -393,7 +399,7 @@ def _path_of_put(put: ForeignPut) -> str:
 
 
 def _czxid_of(record: ZnodeRecord, mod_revision: int, create_revision: int) -> int:
-    """Returns a znode's czxid, given its record and the revisions of its key."""
+    """Returns a znode's czxid, given the decoded value and the revisions of the znode's key."""
     if record.reborn:
         return mod_revision
     if record.czxid:
@@ -403,7 +409,7 @@ def _czxid_of(record: ZnodeRecord, mod_revision: int, create_revision: int) -> i
 
 
 def _record_without_key(path: str) -> ZnodeRecord:
-    """Returns the record of a system znode that has no key in the store, as on a fresh server."""
+    """Returns the default value of a built-in znode, such as / or /zookeeper, that has no key in the store yet."""
     record = ZnodeRecord()
     record.data = b""
     record.mzxid = 0
@@ -414,9 +420,10 @@ def _record_without_key(path: str) -> ZnodeRecord:
 
 
 def _add_put(changes: list[Change], put: ForeignPut, znode: Znode | None) -> None:
-    """Appends the changes that explain a foreign put of a znode's key. `znode` is None if the put creates it.
+    """Appends the tree changes for a put of a znode's key by another server or an etcd client.
 
-    The put counts as a setData, and fires data watches, if it advances mzxid or changes the data or the version.
+    `znode` is None if the put creates the znode. The put counts as a setData, and fires data watches, if it advances
+    the mzxid or changes the data or the version.
     """
     path = put.path
     record = put.record

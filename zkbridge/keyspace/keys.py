@@ -1,11 +1,11 @@
-"""The layout of a tree's keys in the store (schema version 1).
+"""The layout of a ZooKeeper tree's keys in the store (schema version 1).
 
 <prefix>format              the schema version
 <prefix>n<path>             a znode
 <prefix>c<path>             a znode's children key: its count of created children; its mod_revision is the pzxid
 <prefix>s<16 hex digits>    a session
 <prefix>b<1 to 3 digits>    a running server
-<prefix>w                   the writer's fence
+<prefix>w                   the fence key, which names the one server that may write to an embedded store
 """
 
 from typing import Final, final
@@ -22,7 +22,7 @@ _KIND_BRIDGE: Final = 0x62
 _SLASH: Final = 0x2F
 _OPEN_END: Final = b"\0"
 _TREE_RANGES: Final = ((b"c/", b"c0"), (b"n/", b"n0"), (b"s0", b"sg"))
-"""The key ranges, relative to the prefix, that hold children keys, znodes and sessions."""
+"""The key ranges, relative to the tree's prefix, that hold the znodes' child counters, the znodes and the sessions."""
 _HEX: Final = b"0123456789abcdef"
 
 
@@ -67,7 +67,7 @@ class Keyspace:
         return key != self.format_key and key != self.fence_key
 
     def overlaps(self, key: bytes, range_end: bytes) -> bool:
-        """Returns True if an etcd request's key or range can include a znode, children or session key."""
+        """Returns True if an etcd request's key or range can include a key of a znode or of a session."""
         if not range_end:
             if not key.startswith(self.prefix) or self.is_foreign(key):
                 return False

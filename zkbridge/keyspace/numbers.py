@@ -1,4 +1,4 @@
-"""Reads fixed-size little-endian integers from stored values and transaction notes, without copying."""
+"""Reads fixed-size little-endian integers from stored values and transaction metadata, without copying."""
 
 from mypy_extensions import i64
 
@@ -6,7 +6,7 @@ from mypy_extensions import i64
 def read_fixed(data: bytes, offset: i64, size: i64) -> i64:
     """Reads a signed little-endian integer of `size` bytes. Raises IndexError if the data is too short.
 
-    In the compiled build this costs a fifth of unpacking one field with `struct`.
+    Compiled with mypyc, this takes a fifth of the time that `struct` needs to unpack one field.
     """
     end = offset + size - 1
     highest: i64 = data[end]

@@ -3,9 +3,13 @@
 The codec is hand-written because the generated classes are several times slower and would tie the server to one
 protobuf runtime. A property test checks that both produce the same bytes (fields in order of their numbers).
 
-Znode: 09 ctime i64 LE | 11 mtime i64 LE | 1d version i32 LE | 22 length, data | 2d aversion i32 LE | 31 owner i64 LE |
-3a length, AclEntry | 41 mzxid i64 LE | 49 czxid i64 LE | 50 reborn. Lengths are varints. Only the first three fields
-are always present. They have a fixed width, so one struct call packs them.
+A znode's value has these fields, each shown after its tag byte in hexadecimal:
+
+    09 ctime i64 LE | 11 mtime i64 LE | 1d version i32 LE | 22 length, data | 2d aversion i32 LE | 31 owner i64 LE |
+    3a length, AclEntry | 41 mzxid i64 LE | 49 czxid i64 LE | 50 reborn (one multi deleted and recreated the znode)
+
+Lengths are varints. Only the first three fields are always present. They have a fixed width, so one struct call packs
+them.
 """
 
 import struct
@@ -17,7 +21,10 @@ from zkbridge.tree.acl import OPEN_ACL, Acl, AclEntry, intern_acl
 from zkbridge.tree.znode import INT32_MAX
 
 NO_OVERRIDE: Final = -1
-"""Means that a record does not override its mzxid. Zero cannot serve, because system znodes have mzxid 0."""
+"""Means that a znode's value stores no explicit mzxid, so the mzxid is the key's mod_revision.
+
+Zero cannot have this meaning, because built-in znodes such as /zookeeper have the mzxid 0.
+"""
 
 _HEAD: Final = struct.Struct("<BqBqBi")
 _HEAD_BYTES: Final = _HEAD.size
@@ -44,7 +51,8 @@ class KeyspaceError(Exception):
 class ZnodeRecord:
     """The decoded value of a znode's key.
 
-    `mzxid` is `NO_OVERRIDE` and `czxid` is 0 unless they override the key's mod_revision and create_revision.
+    A znode's mzxid and czxid are normally its key's mod_revision and create_revision. The field `mzxid` is then
+    `NO_OVERRIDE`, and the field `czxid` is 0.
     """
 
     __slots__ = ("acl", "aversion", "ctime", "czxid", "data", "mtime", "mzxid", "owner", "reborn", "version")
@@ -131,9 +139,10 @@ def encode_acl(acl: Acl) -> bytes:
 
 
 def encode_children(created_count: int, pzxid: int = 0) -> bytes:
-    """Encodes the value of a children key. A non-zero `pzxid` overrides the key's mod_revision.
+    """Encodes the value of the key that stores how many children were ever created under a znode.
 
-    Plans in flight can count past 2**31 - 1. As in ZooKeeper, the stored count stops at that maximum.
+    The znode's pzxid is that key's mod_revision, unless `pzxid` is not 0. As in ZooKeeper, the stored count stops at
+    2**31 - 1, although writes in flight can make `created_count` larger.
     """
     value = _TAGGED_INT.pack(0x0D, created_count if created_count <= INT32_MAX else INT32_MAX)
     return value if pzxid == 0 else value + _TAGGED_LONG.pack(0x11, pzxid)
@@ -260,7 +269,7 @@ def _decode_acl_entry(value: bytes) -> AclEntry:
 
 
 def decode_children(value: bytes) -> tuple[int, int]:
-    """Decodes a children key's value into (count of created children, pzxid override or 0)."""
+    """Decodes a znode's child counter into (number of children ever created, explicitly stored pzxid or 0)."""
     created_count = 0
     pzxid = 0
     offset = 0
@@ -276,7 +285,7 @@ def decode_children(value: bytes) -> tuple[int, int]:
 
 
 def decode_session(value: bytes) -> tuple[bytes, int, str]:
-    """Decodes a session key's value into (password, timeout in milliseconds, name of its server)."""
+    """Decodes a session key's value into (password, timeout in milliseconds, name of the session's server)."""
     password = b""
     timeout_ms = 0
     bridge = ""
@@ -306,7 +315,7 @@ def decode_format(value: bytes) -> int:
 
 
 def check_format(value: bytes, version: int) -> None:
-    """Raises KeyspaceError unless the store's format key names this schema version."""
+    """Raises KeyspaceError unless `value`, read from the store's schema version key, encodes `version`."""
     found = decode_format(value)
     if found != version:
         raise KeyspaceError(f"the tree in this store has schema version {found}, this program knows {version}")

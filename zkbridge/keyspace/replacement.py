@@ -1,14 +1,14 @@
-"""Compares a full read of the store with the replica, and expresses the difference as the events of one revision.
+"""Compares a full read of the store with the in-memory tree, and expresses the difference as one revision's events.
 
-This is needed when the history between the two is unavailable: the watched revisions were compacted, the member
-installed a snapshot, or the watch lost events.
+This is needed when the server cannot replay the revisions that it has missed: they were compacted, the server installed
+a Raft snapshot, or the etcd watch lost events.
 
-    replica at 40: /a (czxid 7), /b      store at 90: /a (czxid 7, set at 60), /c
-    events of 90: put n/a, delete n/b, put n/c; each value carries the revisions that the store has for it
+    tree at revision 40: /a, /b        store at revision 90: /a (set at 60), /c
+    events of revision 90: put /a, delete /b, put /c; each value states the znode's real zxids explicitly
 
 Invariants:
-1. Applying the events gives the same replica as loading the store.
-2. A znode that was deleted and created again yields both events, so that its watches fire.
+1. Applying the events gives the same tree as loading the store.
+2. A znode that was deleted and created again yields both a delete and a put, so that its watches fire.
 """
 
 from collections.abc import Sequence
@@ -31,10 +31,13 @@ from zkbridge.tree.replica import CONFIG_VERSION, Replica, with_version
 
 @final
 class Replacement:
-    """Computes the events that bring the replica up to the store's state, which it receives in pages of any order.
+    """Computes the events that bring the in-memory tree `replica` up to date with a full read of the store.
 
-    The replica must not change meanwhile. `fence_value` identifies the writer. With `key_revisions`, the replica may
-    lack changes older than its zxid. Each key is then compared with that table, which `finish` rebuilds.
+    Pass the pages of keys to `add` in any order, then call `finish`. The tree must not change meanwhile. Give
+    `key_revisions` if the tree may have missed changes that are older than its zxid. Each key is then compared with its
+    mod_revision in that table, and `finish` rebuilds the table.
+
+    `fence_value` receives the value of the fence key, which names the one server that may write.
     """
 
     __slots__ = ("_changed", "_key_revisions", "_keyspace", "_pairs", "_replica", "_seen", "fence_value")
@@ -49,7 +52,7 @@ class Replacement:
         self.fence_value = b""
 
     def add(self, pairs: Sequence[StoreEvent]) -> None:
-        """Adds one page of the store's keys, and keeps those that are newer than the replica."""
+        """Adds one page of the store's keys, and keeps the keys that changed since the in-memory tree last saw them."""
         if self._key_revisions is not None:
             self._pairs.extend(pairs)
         for pair in pairs:
@@ -60,7 +63,7 @@ class Replacement:
                 self._changed.append(pair)
 
     def finish(self, revision: int) -> list[StoreEvent]:
-        """Returns the difference as events of `revision`. Call it after the last page."""
+        """Returns the events that update the in-memory tree to the store's state at `revision`. Call it last."""
         events = [StoreEvent(False, key, b"", 0, revision, 0) for key in self._deleted_keys()]
         for pair in self._changed:
             try:
@@ -74,7 +77,7 @@ class Replacement:
         return events
 
     def _known_up_to(self, key: bytes) -> int:
-        """Returns the revision up to which the replica is known to have all changes of the key."""
+        """Returns the revision up to which the in-memory tree is known to include all changes of the key."""
         return self._replica.zxid if self._key_revisions is None else self._key_revisions.revision_of(key)
 
     def _add_changed(self, pair: StoreEvent, revision: int, events: list[StoreEvent]) -> None:
@@ -86,14 +89,14 @@ class Replacement:
             value = _with_revisions(pair, path)
             is_new = pair.create_revision > self._known_up_to(pair.key)
             if is_new and path in self._replica.znodes and path not in SYSTEM_PATHS:
-                events.append(StoreEvent(False, pair.key, b"", 0, revision, 0))  # I2
+                events.append(StoreEvent(False, pair.key, b"", 0, revision, 0))  # invariant 2
         elif kind == KIND_CHILDREN:
             count, pzxid = decode_children(value)
             value = encode_children(count, pzxid or pair.mod_revision)
         events.append(StoreEvent(True, pair.key, value, pair.create_revision, revision, pair.lease))
 
     def _deleted_keys(self) -> list[bytes]:
-        """Returns the keys of the replica's znodes and sessions that the store no longer has."""
+        """Returns the keys of the znodes and sessions that are in the in-memory tree but no longer in the store."""
         keyspace = self._keyspace
         gone: list[bytes] = []
         for path, znode in self._replica.znodes.items():
@@ -113,7 +116,10 @@ class Replacement:
 
 
 def _with_revisions(pair: StoreEvent, path: str) -> bytes:
-    """Re-encodes a znode's value with an explicit mzxid, and a czxid if that is not the key's create_revision."""
+    """Re-encodes a znode's value so that it keeps its zxids when it is reported under a later revision.
+
+    The result states the mzxid explicitly, and also the czxid if that differs from the key's create_revision.
+    """
     record = decode_znode(pair.value)
     is_members = path == CONFIG_PATH and record.version == CONFIG_VERSION
     return encode_znode(

@@ -1,17 +1,17 @@
-"""Tracks the mod_revision of each key in the replica. Transactions on an external etcd compare against these.
+"""Tracks the mod_revision that this server last saw for each key. Writes to an external etcd compare against these.
 
-A znode's zxids cannot be used instead. A setACL, a multi that recreates a znode and the repair after a lease expiry all
-put a key later than its zxids show, and an invalid key is not in the replica at all.
+A znode's zxids cannot be used instead, because some puts do not advance them: a setACL, a multi that recreates a znode,
+and the repair after a lease expiry. Also, a key with an invalid value has no znode at all.
 
-etcd counts the puts of each key in its `version`, so the next event of a key reveals a missed one:
+etcd counts the puts of each key in the key's `version`, so the next event of a key reveals a missed event:
 
-    held: c/a at revision 7, version 2      event: put c/a at 12, version 3      no gap
-                                            event: put c/a at 12, version 4      one put was missed
+    last seen: revision 7, version 2      event: put at revision 12, version 3      no gap
+                                          event: put at revision 12, version 4      one put was missed
 
 Invariants:
-1. The table changes together with the replica.
-2. If the store has a key at the revision in the table, the replica reflects every put of that key. For a children key
-   this means that the replica has every child, which no compare could establish.
+1. The table changes together with the in-memory tree.
+2. If the store has a key at the revision in the table, the in-memory tree reflects every put of that key. For the key
+   of a znode's child counter, this proves that the tree has every child, which no compare could establish.
 """
 
 from collections.abc import Sequence
@@ -21,12 +21,12 @@ from zkbridge.backend.interface import StoreEvent
 from zkbridge.keyspace.keys import Keyspace
 
 DELETIONS_MAX: Final = 10_000
-"""Recent deletions that are remembered. Past this many, all are forgotten at once."""
+"""The maximum number of deleted keys whose deletion revision is remembered. A full table is cleared."""
 
 
 @final
 class KeyRevisions:
-    """The mod_revision and version of each of the tree's keys, as of the replica. Foreign keys are not tracked."""
+    """The mod_revision and version that this server last saw for each etcd key of the ZooKeeper tree."""
 
     __slots__ = ("_deletions", "_deletions_known_after", "_keyspace", "_revisions", "_versions")
 
@@ -44,7 +44,11 @@ class KeyRevisions:
         return self._revisions.get(key, 0)
 
     def may_have_changed(self, key: bytes, revision: int, view: int) -> bool:
-        """Returns True if a key that had mod_revision `revision` at replica zxid `view` may have changed since."""
+        """Returns True if this server may have seen `key` change since zxid `view`, when its mod_revision was
+        `revision`.
+
+        An absent key may have been created and deleted again in the meantime.
+        """
         if self._revisions.get(key, 0) != revision:
             return True
         return revision == 0 and self._deletions.get(hash(key), self._deletions_known_after) > view
@@ -71,7 +75,7 @@ class KeyRevisions:
         self._forget_deletions(revision)
 
     def record_events(self, events: Sequence[StoreEvent]) -> None:
-        """Records another writer's revision, or a page of the store's state."""
+        """Records the events of a revision that this server did not write, or one page of a full read of the store."""
         for event in events:
             key = event.key
             if self._keyspace.is_foreign(key):
@@ -84,7 +88,7 @@ class KeyRevisions:
                 self._record_deletion(key, event.mod_revision)
 
     def record_write(self, puts: list[tuple[bytes, bytes, int]], deletes: list[bytes], revision: int) -> None:
-        """Records one of this server's own writes, whose events it does not decode."""
+        """Records the keys that one of this server's own writes put and deleted at `revision`."""
         for key, _, _ in puts:
             if key in self._revisions:
                 self._versions[key] = self._versions.get(key, 1) + 1

@@ -9,10 +9,11 @@ _UNPREFIXED: Final = Keyspace(b"")
 
 
 def carried_value(key: bytes, value: bytes, lease: int) -> bytes | None:
-    """Returns the value to write to the destination store, or None to skip the key. `key` excludes the prefix.
+    """Returns the value to write when a key is copied to another store, or None to skip the key.
 
-    Sessions, ephemerals, server keys, the fence, the format key and foreign keys are skipped. Zxid overrides are
-    removed, because they refer to revisions of the source store.
+    `key` excludes the tree's prefix. Only persistent znodes and their child counters are copied. Sessions, ephemerals,
+    the servers' bookkeeping keys and the keys of etcd clients are skipped. Explicitly stored zxids are removed, because
+    they refer to revisions of the source store.
     """
     if lease or _UNPREFIXED.is_foreign(key):
         return None

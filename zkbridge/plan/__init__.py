@@ -1,13 +1,14 @@
-"""Turns each write request into a `Plan` (store operations plus tree changes) or into an error code.
+"""Turns each ZooKeeper write request into an error code or a `Plan`: its etcd operations and its changes to the tree.
 
-Planners check a request against the overlay, which is the tree including the writes in flight. Start with `plan` for
-the types and `steps` for ZooKeeper's checks. Most other modules plan one kind of request.
+The planning functions check a request against the overlay, which is the in-memory tree plus the changes of the writes
+in flight. Start with `plan` for the types and `steps` for ZooKeeper's checks. Most other modules plan one kind of
+request.
 
-The package is pure: the time arrives as `PlanContext.now_ms`. It may import tree, keyspace, protocol, jute,
-backend.interface, opcodes, types and errors.
+The package does no I/O and reads no clock: the time arrives as `PlanContext.now_ms`. It may import tree, keyspace,
+protocol, jute, backend.interface, opcodes, types and errors.
 
 Invariants:
-1. A planner that does not return a Plan has changed no znode or session in the overlay.
+1. A planning function that does not return a Plan has changed no znode or session in the overlay.
 2. A plan's puts and deletes together name each key at most once.
-3. Applying a plan's changes gives the same replica as decoding its puts and deletes from the store.
+3. Applying a plan's changes gives the same tree as decoding its puts and deletes from the store.
 """

@@ -1,4 +1,4 @@
-"""Plans create, create2, createContainer and createTTL as two puts: the znode and its parent's child counter."""
+"""Maps create, create2, createContainer and createTTL to two etcd puts: the znode and its parent's child counter."""
 
 from zkbridge.jute.records import CreateRequest, CreateTTLRequest
 from zkbridge.keyspace.records import encode_children
@@ -11,7 +11,10 @@ from zkbridge.tree.overlay import Overlay
 def plan_create(
     request: CreateRequest | CreateTTLRequest, opcode: int, overlay: Overlay, context: PlanContext
 ) -> Plan | int:
-    """Plans a create request. Returns the plan, MUST_WAIT, or the error code of `step_create`."""
+    """Validates a create request and returns its etcd operations, or a ZooKeeper error code.
+
+    Returns MUST_WAIT if the request has to be retried after the writes in flight are applied.
+    """
     change = step_create(request, opcode, overlay, context)
     if isinstance(change, int):
         return change

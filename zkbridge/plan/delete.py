@@ -1,6 +1,6 @@
-"""Plans delete and deleteContainer: deletes the znode's keys and rewrites its parent's children key.
+"""Turns delete and deleteContainer into etcd operations: delete the znode's keys, and put its parent's child counter.
 
-The value of the children key stays the same. The put advances the key's mod_revision, which is the parent's pzxid.
+The counter's value stays the same. The put advances that key's mod_revision, which is the parent's pzxid.
 """
 
 from zkbridge import opcodes
@@ -16,7 +16,10 @@ from zkbridge.tree.znode import is_session_owner
 
 
 def plan_delete(request: DeleteRequest, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """Plans a delete request. Returns the plan, MUST_WAIT, or the error code of `step_delete`."""
+    """Validates a delete request and returns its etcd operations, or a ZooKeeper error code.
+
+    Returns MUST_WAIT if the request has to be retried after the writes in flight are applied.
+    """
     change = step_delete(request, overlay, context)
     if isinstance(change, int):
         return change
@@ -24,10 +27,10 @@ def plan_delete(request: DeleteRequest, overlay: Overlay, context: PlanContext) 
 
 
 def plan_delete_container(path: str, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """Plans the server's own deletion of an empty container or an expired TTL znode, without an ACL check.
+    """Returns the etcd operations with which the server deletes an empty container or an expired TTL znode.
 
-    The errors are BAD_ARGUMENTS, NO_NODE, NOT_EMPTY and, if the znode is ephemeral, BAD_VERSION.
-    Source: ZooKeeper PrepRequestProcessor, deleteContainer.
+    No ACL is checked. The error codes are BAD_ARGUMENTS, NO_NODE, NOT_EMPTY and, if the znode is ephemeral,
+    BAD_VERSION. Source: ZooKeeper PrepRequestProcessor, deleteContainer.
     """
     slash = path.rfind("/")
     if slash < 0 or path in SYSTEM_PATHS:

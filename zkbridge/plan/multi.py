@@ -1,9 +1,11 @@
-"""Plans a multi: runs its operations on a scratch overlay, then emits at most one put or delete per key.
+"""Turns a multi into etcd operations: runs it on a scratch copy of the tree, then emits each key's net change.
 
-    create /a, setData /a            one put: version 1
-    create /a, delete /a             only the parent's child counter, which increased
-    delete /a, create /a             one put, marked reborn: the key is older than the znode
-    create /a, create /a/b           puts of n/a, n/a/b, c/, c/a
+etcd allows only one put or delete of a key in a transaction.
+
+    create /a, setData /a            /a is put once, with version 1
+    create /a, delete /a             only the parent's child counter is put, since it has increased
+    delete /a, create /a             /a is put once and marked as reborn: its key is older than the new znode
+    create /a, create /a/b           /a, /a/b and the child counters of / and /a are put
 
 Source: ZooKeeper PrepRequestProcessor, multi; Op, MultiOperationRecord; docs/zookeeper-protocol.md#multi.
 """
@@ -30,16 +32,20 @@ from zkbridge.tree.changes import Change, ZnodeChange
 from zkbridge.tree.overlay import Overlay, PendingZnode
 
 ACL_BYTES_MAX: Final = 32 * 1024 * 1024
-"""The total size of the ACLs that one multi may write. A short operation can rewrite a znode with a very long ACL."""
+"""The limit on the total size of the ACLs that one multi may write to the store.
+
+The request's size does not bound it, because even a short setData rewrites the znode's whole value, including its ACL.
+"""
 
 _FLAG_CONTAINER = 4
 _FLAG_TTL = 5
 
 
 def plan_multi(request: MultiRequest, overlay: Overlay, context: PlanContext) -> Plan | FailedMulti | int:
-    """Plans a multi request. Returns the plan, a FailedMulti if an operation fails, or MUST_WAIT.
+    """Validates a multi request and returns its etcd operations, or a FailedMulti if one of its operations fails.
 
-    A null path or ACL fails the whole request with MARSHALLING_ERROR. Differs: so does exceeding ACL_BYTES_MAX.
+    Returns MUST_WAIT if the request has to be retried after the writes in flight are applied. A null path or ACL fails
+    the whole request with MARSHALLING_ERROR. Unlike in ZooKeeper, so does exceeding ACL_BYTES_MAX.
     """
     operations = request.operations
     for _, operation in operations:
@@ -125,12 +131,13 @@ def _result_type(operation: MultiOperation, type: int) -> int:
 def _flatten(
     znode: PendingZnode, keyspace: Keyspace, puts: list[tuple[bytes, bytes, int]], deletes: list[bytes]
 ) -> None:
-    """Appends the net effect of a multi on one znode's two keys to `puts` and `deletes`.
+    """Appends the net effect of a multi on one znode to `puts` and `deletes`.
 
+    A znode has two keys: its own value and its child counter. The cases are:
     1. The znode exists afterward: its changed keys are put.
-    2. It was deleted and created again without children: the old children key is deleted.
-    3. It existed before and no longer does: its keys are deleted.
-    4. It exists neither before nor after: no key is written.
+    2. The znode was deleted and created again without children: its old child counter is deleted.
+    3. The znode existed before and no longer does: its keys are deleted.
+    4. The znode exists neither before nor after: no key is written.
     """
     path = znode.path
     if znode.exists:

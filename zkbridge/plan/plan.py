@@ -1,4 +1,4 @@
-"""The types of planning: a `Plan`, the context that it is made in, and the encoding of its reply.
+"""Defines `Plan`, which holds the etcd operations for one ZooKeeper write, and encodes the reply to an applied write.
 
 Reply bodies:
 
@@ -12,9 +12,10 @@ Reply bodies:
 Source: ZooKeeper FinalRequestProcessor, MultiResponse; docs/zookeeper-protocol.md#multi.
 
 Invariants:
-1. `changes` are in the order of the operations and hold final values. `results` has one item per operation of a multi.
-2. A plan without puts and deletes (an empty multi, or one of checks only) changes nothing. Its reply only reports the
-   state of the overlay.
+1. A plan's `changes` are in the order of the request's operations and hold final values. Its `results` has one item for
+   each operation of a multi.
+2. A plan without puts and deletes (an empty multi, or a multi of checks) changes nothing. Its reply only reports the
+   state of the tree, including the writes in flight.
 """
 
 from abc import ABC, abstractmethod
@@ -31,9 +32,10 @@ from zkbridge.tree.changes import Change, DataSet, ZnodeChange, ZnodeCreated
 from zkbridge.tree.overlay import PendingZnode, TouchingWrite
 
 MUST_WAIT: Final = 1
-"""A planner's result that means "retry once the plans in flight are applied".
+"""Returned instead of an error code if a write request must be retried after the writes in flight are applied.
 
-The write must store a revision that is not known yet, or affects a reserved znode. No error code is positive.
+Either the write must store the revision of a write in flight, which is not known yet, or an earlier request already
+waits for the same znode. The value is positive, so it differs from every ZooKeeper error code.
 """
 
 _NO_IDS: Final = Credentials()
@@ -45,11 +47,11 @@ _RESULTS_END: Final = _RESULT.pack(-1, True, -1)
 
 @final
 class PlanContext:
-    """The session, credentials, time and settings under which a request is planned. Each session has one.
+    """The session, credentials, time and settings with which a write request is validated. Each session has one.
 
-    - `session_id` is 0, and `session_key` None, for the server's own writes, which skip the session check.
+    - `session_id` is 0, and `session_key` is None, for the server's own writes, which skip the session check.
     - `now_ms` is the Unix time for ctime and mtime. The caller updates it for each batch of requests.
-    - `holder` names the connection that owns the session, in the modes where sessions move between servers.
+    - `holder` names the connection that owns the session, if sessions can move between servers.
     - `acl_schemes` are the ACL schemes that this server supports.
     """
 
@@ -94,34 +96,36 @@ def server_context(keyspace: Keyspace, now_ms: int) -> PlanContext:
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class PendingWrite(ABC):
-    """Receives the outcome of a submitted plan: exactly one call of `applied`, `refused` or `dropped`.
+    """A callback object that receives the result of a write: exactly one call of `applied`, `refused` or `dropped`.
 
-    It represents either the plan's own request, or a request whose reply was computed from an overlay that included the
-    plan.
+    It represents either the request that made the write, or another request whose reply depends on that write.
     """
 
     __slots__ = ()
 
     @abstractmethod
     def applied(self, plan: "Plan") -> None:
-        """Called when the replica has applied the plan and its watch events are queued. The reply may now be sent."""
+        """Called when the in-memory tree shows the write and its watch events are queued. The reply may now be sent."""
 
     @abstractmethod
     def refused(self, plan: "Plan") -> None:
-        """Called when the plan was rejected without effect. `plan_again` follows once all rejections are reported."""
+        """Called when the write was rejected and had no effect.
+
+        `plan_again` is called next, after all other rejected writes have been reported too.
+        """
 
     @abstractmethod
     def plan_again(self) -> None:
-        """Called when the rejected plans have left the overlay, so that the request can be planned and resubmitted."""
+        """Called when the changes of rejected writes have been discarded, so that the request can be retried."""
 
     @abstractmethod
     def dropped(self, plan: "Plan", reason: str, had_no_effect: bool) -> None:
-        """Called when the store abandoned the plan. If `had_no_effect`, it had no effect; otherwise that is unknown."""
+        """Called when the store gave up on the write. Unless `had_no_effect` is set, it may have been applied."""
 
 
 @final
 class _IgnoreOutcome(PendingWrite):
-    """Ignores a plan's outcome. For writes that the next scan or the next start repeats if they are lost."""
+    """A callback that ignores a write's result. It suits background writes that are repeated later if they are lost."""
 
     __slots__ = ()
 
@@ -141,17 +145,18 @@ class _IgnoreOutcome(PendingWrite):
 IGNORE_OUTCOME: Final[PendingWrite] = _IgnoreOutcome()
 _NO_GUARDS: Final[list[tuple[bytes, int]]] = []
 NO_DELETES: Final[list[bytes]] = []
-"""The empty list of deletes that all put-only plans share. It must never be modified."""
+"""An empty list of keys to delete, shared by all writes that only put keys. It must never be modified."""
 
 
 @final
 class Plan(TouchingWrite):
-    """A validated write: the puts and deletes for the store, and the changes that they make to the tree.
+    """A validated ZooKeeper write: the puts and deletes for the store, and the changes that they make to the tree.
 
     - `session_key` is the key that must exist for the transaction to succeed, or None for the server's own writes.
-    - `touched` and `touched_session` belong to the overlay (see `Overlay.record` and `Overlay.settle`).
-    - `seq`, `write`, `guards`, `view` and `waiters` belong to the committer.
-    - `note` identifies the request if another server forwarded it (see `commit.decisions`).
+    - `touched` and `touched_session` are the znodes and the session whose uncommitted state this write has changed (see
+      `Overlay.record` and `Overlay.settle`).
+    - `seq`, `write`, `guards`, `view` and `waiters` are set and used by `zkbridge.commit`, which submits the write.
+    - `note` is metadata that identifies the request if a follower forwarded it (see `commit.decisions`).
     """
 
     __slots__ = (
@@ -196,7 +201,10 @@ class Plan(TouchingWrite):
         self.note = b""
 
     def attach_note(self, note: bytes) -> None:
-        """Attaches the note from which another server builds the reply. This server then skips computing the Stats."""
+        """Attaches the transaction metadata from which the follower that forwarded this write builds the reply.
+
+        The leader sends no reply itself, so this method also turns off computing the reply's Stats.
+        """
         self.note = note
         for change in self.changes:
             if isinstance(change, ZnodeChange):
@@ -205,7 +213,10 @@ class Plan(TouchingWrite):
 
 @final
 class FailedMulti:
-    """The result of a failed multi. `codes` has 0 before the failed operation, then its error, then -2 for the rest."""
+    """The result of a failed multi, with one error code for each operation in `codes`.
+
+    The operations before the failed operation have 0, and the operations after it have RUNTIME_INCONSISTENCY (-2).
+    """
 
     __slots__ = ("codes",)
 
@@ -219,7 +230,7 @@ class FailedMulti:
 
 
 def encode_answer(plan: Plan) -> bytes:
-    """Encodes the reply body for a plan that the replica has applied."""
+    """Encodes the body of the reply to a write, which the in-memory tree must already have applied."""
     opcode = plan.opcode
     if opcode in (opcodes.SET_DATA, opcodes.SET_ACL):
         return stat_of(plan.changes[0])
@@ -235,7 +246,7 @@ def encode_answer(plan: Plan) -> bytes:
 
 
 def stat_of(change: Change) -> bytes:
-    """Returns the encoded Stat that the replica recorded when it applied this change."""
+    """Returns the znode's encoded Stat, as recorded when the in-memory tree applied this change."""
     assert isinstance(change, ZnodeChange)
     stat = change.stat
     assert stat is not None, "answered before it was applied"
@@ -270,5 +281,5 @@ def _encode_results(plan: Plan) -> bytes:
 
 
 def empty_plan() -> Plan:
-    """Returns a plan that changes nothing and only takes a position in the order of writes."""
+    """Returns a write without operations. Its result shows that all writes submitted before it have been processed."""
     return Plan(opcodes.CHECK, 0, None, [], [], [], [])

@@ -1,4 +1,4 @@
-"""Encodes pending znodes into the values and leases of a plan's puts."""
+"""Computes the etcd value and lease with which a created or changed znode is stored."""
 
 from zkbridge.keyspace.records import NO_OVERRIDE, encode_znode
 from zkbridge.tree.acl import OPEN_ACL

@@ -8,7 +8,8 @@ from zkbridge.tree.replica import Replica
 def check_quota(replica: Replica, path: str, added: int, new_data: bytes | None, old_data: bytes | None) -> int:
     """Checks a write against its quota. Returns OK, QUOTA_EXCEEDED, or MARSHALLING_ERROR for an unparsable quota.
 
-    Only the applied tree counts. As in ZooKeeper, writes in flight and the operations of one multi can exceed a limit.
+    Only committed writes count as usage. So, as in ZooKeeper, writes in flight and the operations of one multi can
+    together exceed a limit.
     """
     quotas = replica.quotas
     over = quotas.covering_path(path)

@@ -1,11 +1,13 @@
-"""Validates a reconfig request and plans the update of the member list in /zookeeper/config.
+"""Validates a reconfig request, and builds the write that updates the member list in /zookeeper/config.
 
-The server changes the store's Raft membership first. The znode then records the members' server ids and client
-addresses. The replica appends the last line, the version, which is the revision of the put.
+The server changes the Raft membership first. The znode then records the members' server ids and client addresses. The
+znode's last line is the configuration's version, which is the revision of the put. That line is added in memory when
+the put is applied.
 
-Source: ZooKeeper PrepRequestProcessor (case reconfig). `validate_reconfig` follows its order of checks.
+Source: ZooKeeper PrepRequestProcessor (case reconfig). `validate_reconfig` makes its checks in the same order.
 
-Differs: a joining server that uses another member's port is rejected. ZooKeeper 3.9.4 has this check but accepts it.
+A joining server that uses another member's port is rejected. ZooKeeper 3.9.4 has such a check too, but accepts the
+server anyway.
 """
 
 from collections.abc import Mapping, Sequence
@@ -46,7 +48,10 @@ def read_config(data: bytes | None) -> Membership:
 
 
 def requested_lines(request: ReconfigRequest, shown: Sequence[ServerLine]) -> tuple[ServerLine, ...]:
-    """Returns the member list that results from applying the request to `shown`. Raises ConfigRefused."""
+    """Returns the member list that results from applying the request to the current list `shown`.
+
+    Raises ConfigRefused if the request is invalid.
+    """
     try:
         if request.new_members is not None:
             return members_of(_properties(request.new_members.replace(",", "\n")), is_multi_address=True).lines
@@ -92,7 +97,7 @@ def validate_reconfig(
 
 
 def plan_reconfig(request: ReconfigRequest, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """Plans the write of /zookeeper/config after the membership has changed.
+    """Returns the write that updates /zookeeper/config after the Raft membership has changed, or an error code.
 
     `validate_reconfig` has accepted the request before, so the version and the number of voters are not checked again.
     """
@@ -108,7 +113,7 @@ def plan_reconfig(request: ReconfigRequest, overlay: Overlay, context: PlanConte
 
 
 def plan_config(lines: Sequence[ServerLine], overlay: Overlay, context: PlanContext) -> Plan:
-    """Plans a write that sets the member list in /zookeeper/config to `lines`."""
+    """Returns the write that sets the member list in /zookeeper/config to `lines`."""
     znode = overlay.get(CONFIG_PATH)
     assert znode is not None, "system znodes always exist"
     znode.data = encode_lines(lines)
@@ -128,9 +133,9 @@ def encode_lines(lines: Sequence[ServerLine]) -> bytes:
 
 
 def _without_joining(request: ReconfigRequest, shown: Sequence[ServerLine]) -> list[ServerLine]:
-    """Returns `shown` without the lines that use the address of a joining server.
+    """Returns the member list `shown` without the lines that use the address of a server that the request adds.
 
-    The store already has the joining member, so the writer may have added a line for it in the meantime.
+    That server is already a Raft member by now, so the leader may have added a line for it in the meantime.
     """
     joining: set[tuple[str, int]] = set()
     for text in _parts(request.joining_servers, ","):

@@ -1,4 +1,4 @@
-"""Plans the writes that open, update and close a session. A close deletes all its ephemerals in one revision."""
+"""Builds the writes that open, update and close a session. A close deletes the session's ephemerals in one revision."""
 
 from collections.abc import Sequence
 from hmac import compare_digest
@@ -16,7 +16,7 @@ from zkbridge.tree.paths import parent_of
 def plan_open_session(
     session_id: int, timeout_ms: int, password: bytes, overlay: Overlay, context: PlanContext, bridge: str = ""
 ) -> Plan:
-    """Plans the put of a new session's key. The caller must have granted a lease whose id is the session id."""
+    """Returns the write that stores a new session. The caller must have granted a lease whose id is the session id."""
     session = PendingSession(session_id, True, timeout_ms, password, bridge)
     key = context.keyspace.session_key(session_id)
     value = encode_session(password, timeout_ms, bridge)
@@ -30,7 +30,10 @@ def plan_open_session(
 def plan_change_session(
     session_id: int, timeout_ms: int, overlay: Overlay, context: PlanContext, bridge: str = ""
 ) -> Plan | int:
-    """Plans a change of the session's timeout and of the server that has its connection, or returns SESSION_EXPIRED."""
+    """Returns the write that stores a session's new timeout and the name of its client's current server (`bridge`).
+
+    Returns SESSION_EXPIRED if the session is not open.
+    """
     if not overlay.is_session_open(session_id):
         return SESSION_EXPIRED
     password = overlay.session_password(session_id)
@@ -47,8 +50,9 @@ def plan_change_session(
 def plan_attach_session(
     session_id: int, password: bytes, timeout_ms: int, overlay: Overlay, context: PlanContext, bridge: str
 ) -> Plan | int:
-    """Plans the move of a session to a new connection. Returns SESSION_EXPIRED if it is closed or the password is
-    wrong.
+    """Returns the write that moves a session to a new connection.
+
+    Returns SESSION_EXPIRED if the session is closed or the password is wrong.
     """
     if not overlay.is_session_open(session_id) or not compare_digest(password, overlay.session_password(session_id)):
         return SESSION_EXPIRED
@@ -56,10 +60,10 @@ def plan_attach_session(
 
 
 def plan_close_session(session_id: int, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """Plans a session's close: deletes its key and all its ephemerals, and updates their parents' pzxid.
+    """Returns the write that closes a session: it deletes the session and its ephemerals, and updates parents' pzxid.
 
-    Ephemerals whose create is still in flight are included. Returns SESSION_EXPIRED if the session is closed or a plan
-    in flight closes it. Source: ZooKeeper PrepRequestProcessor, closeSession.
+    Ephemerals whose create is still in flight are included. Returns SESSION_EXPIRED if the session is closed or its
+    close is in flight. Source: ZooKeeper PrepRequestProcessor, closeSession.
     """
     if not overlay.is_session_open(session_id):
         return SESSION_EXPIRED
@@ -89,10 +93,11 @@ def plan_close_session(session_id: int, overlay: Overlay, context: PlanContext) 
 
 
 def plan_settle_parents(paths: Sequence[str], overlay: Overlay, context: PlanContext) -> Plan | int:
-    """Plans puts that store the pzxid and child counter of parents whose children key is out of date.
+    """Returns the write that repairs the stored pzxid and child counter of the znodes in `paths`.
 
-    This is needed after a lease expiry or an etcd client changed their children (`keyspace.changes.unsettled_parents`).
-    Deleted parents are skipped. Returns NO_NODE if none is left, and MUST_WAIT if a plan in flight changes one of them.
+    Both become stale when a lease expiry or an etcd client changes a znode's children (see
+    `keyspace.changes.unsettled_parents`). Deleted znodes are skipped, and NO_NODE is returned if all are deleted.
+    MUST_WAIT is returned if a write in flight changes one of the znodes.
     """
     replica = overlay.replica
     puts: list[tuple[bytes, bytes, int]] = []

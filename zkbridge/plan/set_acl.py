@@ -1,4 +1,4 @@
-"""Plans setACL as one put. The value stores the znode's mzxid, which the put would otherwise advance."""
+"""Turns setACL into one etcd put. The value stores the znode's mzxid, which the put would otherwise advance."""
 
 from zkbridge import opcodes
 from zkbridge.jute.records import SetACLRequest
@@ -9,7 +9,10 @@ from zkbridge.tree.overlay import Overlay
 
 
 def plan_set_acl(request: SetACLRequest, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """Plans a setACL request. Returns the plan, MUST_WAIT, or the error code of `step_set_acl`."""
+    """Validates a setACL request and returns its etcd operations, or a ZooKeeper error code.
+
+    Returns MUST_WAIT if the request has to be retried after the writes in flight are applied.
+    """
     change = step_set_acl(request, overlay, context)
     if isinstance(change, int):
         return change

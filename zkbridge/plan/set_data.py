@@ -1,4 +1,4 @@
-"""Plans setData as one put of the znode's key."""
+"""Turns setData into one etcd put of the znode's key."""
 
 from zkbridge import opcodes
 from zkbridge.jute.records import SetDataRequest
@@ -9,7 +9,10 @@ from zkbridge.tree.overlay import Overlay
 
 
 def plan_set_data(request: SetDataRequest, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """Plans a setData request. Returns the plan, MUST_WAIT, or the error code of `step_set_data`."""
+    """Validates a setData request and returns its etcd operations, or a ZooKeeper error code.
+
+    Returns MUST_WAIT if the request has to be retried after the writes in flight are applied.
+    """
     change = step_set_data(request, overlay, context)
     if isinstance(change, int):
         return change

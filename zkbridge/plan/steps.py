@@ -1,13 +1,14 @@
-"""Checks one write operation against the overlay and, if it is allowed, applies it to the overlay.
+"""Validates one write operation and applies it to the overlay, which is the tree including uncommitted writes.
 
-Single requests and the operations of a multi share these steps. A step returns the change for the replica, an error
-code, or `MUST_WAIT`. The order of the checks is ZooKeeper's and is part of the protocol: clients see the first check
-that fails. Source: ZooKeeper PrepRequestProcessor.pRequest2Txn; docs/zookeeper-protocol.md#errors.
+Single requests and the operations of a multi share these step functions. A step returns the resulting change of the
+tree, an error code, or `MUST_WAIT` if it has to be retried after the writes in flight. The order of the checks is
+ZooKeeper's and is part of the protocol, because clients see the first check that fails. Source: ZooKeeper
+PrepRequestProcessor.pRequest2Txn; docs/zookeeper-protocol.md#errors.
 
 Invariants:
 1. A step that returns a number has not changed the overlay, except that it may have reserved the znode that it waits
-   for.
-2. A step that returns a change has called `Overlay.touch` for every pending znode that it changed.
+   for, so that later writes cannot overtake it.
+2. A step that returns a change has called `Overlay.touch` for every znode that it changed in the overlay.
 """
 
 from typing import Final
@@ -52,7 +53,7 @@ _FLAG_SEQUENTIAL_TTL: Final = 6
 
 
 def is_session_gone(overlay: Overlay, context: PlanContext) -> bool:
-    """Returns True if the requesting session is unknown or a plan in flight closes it."""
+    """Returns True if the requesting session is unknown, or the write that closes it is in flight."""
     session_id = context.session_id
     return session_id != 0 and not overlay.is_session_open(session_id)
 
@@ -81,12 +82,12 @@ def check_create_mode(opcode: int, flags: int, ttl_ms: int, context: PlanContext
 def step_create(
     request: CreateRequest | CreateTTLRequest, opcode: int, overlay: Overlay, context: PlanContext
 ) -> ZnodeCreated | int:
-    """Checks a create of any kind and applies it to the overlay.
+    """Validates a create of any kind and applies it to `overlay`, the tree that includes uncommitted writes.
 
     The opcode, not the flags, decides whether the znode is a container or has a TTL. The errors, in order, are
     BAD_ARGUMENTS, UNIMPLEMENTED, MARSHALLING_ERROR, SESSION_EXPIRED, INVALID_ACL, NO_NODE, NO_AUTH, NODE_EXISTS,
-    NO_CHILDREN_FOR_EPHEMERALS and QUOTA_EXCEEDED. The path is checked twice: for a slash before the ACL, and fully once
-    the sequence number is appended.
+    NO_CHILDREN_FOR_EPHEMERALS and QUOTA_EXCEEDED. The path is checked twice. Before the ACL is checked, the path only
+    has to contain a slash. It is fully validated once the sequence number is appended.
     """
     path = request.path
     flags = request.flags
@@ -161,7 +162,7 @@ def step_create(
 
 
 def step_delete(request: DeleteRequest, overlay: Overlay, context: PlanContext) -> ZnodeDeleted | int:
-    """Checks a delete and applies it to the overlay.
+    """Validates a delete and applies it to `overlay`, the tree that includes uncommitted writes.
 
     The errors, in order, are MARSHALLING_ERROR, SESSION_EXPIRED, BAD_ARGUMENTS, NO_NODE (parent), NO_AUTH, NO_NODE,
     BAD_VERSION and NOT_EMPTY.
@@ -193,7 +194,7 @@ def step_delete(request: DeleteRequest, overlay: Overlay, context: PlanContext) 
 
 
 def delete_znode(znode: PendingZnode, parent: PendingZnode, overlay: Overlay) -> ZnodeDeleted:
-    """Deletes a childless znode from the overlay. The caller has made all checks."""
+    """Deletes a childless znode from `overlay`, the tree that includes uncommitted writes. It makes no checks."""
     znode.exists = False
     overlay.touch(znode)
     parent.child_count -= 1
@@ -206,7 +207,7 @@ def delete_znode(znode: PendingZnode, parent: PendingZnode, overlay: Overlay) ->
 
 
 def step_set_data(request: SetDataRequest, overlay: Overlay, context: PlanContext) -> DataSet | int:
-    """Checks a setData and applies it to the overlay.
+    """Validates a setData and applies it to `overlay`, the tree that includes uncommitted writes.
 
     The errors, in order, are SESSION_EXPIRED, BAD_ARGUMENTS, NO_NODE, NO_AUTH, QUOTA_EXCEEDED and BAD_VERSION.
     """
@@ -246,7 +247,7 @@ def step_set_data(request: SetDataRequest, overlay: Overlay, context: PlanContex
 
 
 def step_set_acl(request: SetACLRequest, overlay: Overlay, context: PlanContext) -> AclSet | int:
-    """Checks a setACL and applies it to the overlay.
+    """Validates a setACL and applies it to `overlay`, the tree that includes uncommitted writes.
 
     The errors, in order, are SESSION_EXPIRED, BAD_ARGUMENTS, INVALID_ACL, NO_NODE, NO_AUTH and BAD_VERSION (aversion).
     """

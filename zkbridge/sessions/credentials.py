@@ -1,7 +1,7 @@
 """Derives a connection's identities from auth packets, TLS and SASL, and lists them for whoAmI.
 
-Nothing is verified here. A digest id is simply the hash of the user and password, and matters only if an ACL names it.
-The TLS handshake has already verified a certificate's subject, and `zkbridge.sasl` a SASL user's password.
+This module verifies nothing. A digest id is simply the hash of the user and password, and matters only if an ACL names
+that id. A certificate was already verified by the TLS handshake, and a SASL password by `zkbridge.sasl`.
 
 Source: ZooKeeper DigestAuthenticationProvider, IPAuthenticationProvider, X509AuthenticationProvider.
 """
@@ -39,16 +39,21 @@ DIGEST_ALGORITHMS: Final[dict[str, str]] = {
 }
 """Maps the Java algorithm names that `DigestAuthenticationProvider.digestAlg` accepts to those of hashlib."""
 IDS_LENGTH_MAX: Final = 16 * 1024
-"""The total length of one connection's ids, about 400 digests. They are sent along with each forwarded write."""
+"""The limit on the total length of one connection's auth ids, which allows about 400 digest ids.
+
+It is needed because a follower sends all these ids to the leader with each forwarded write.
+"""
 
 
 @final
 class AuthRules:
     """The server's authentication settings.
 
-    - `super_digest` is the super user's `user:hash`, and `super_subject` its certificate subject. "" means none.
+    - `super_digest` is the super user's `user:hash`, and `super_subject` is the super user's certificate subject. An
+      empty string means that there is none.
     - `enforced_schemes`, if not empty, requires each client to have an identity in one of these schemes.
-    - `ensemble_names` are the names that the scheme `ensemble` accepts. Empty accepts all; None disables the scheme.
+    - `ensemble_names` are the names that the auth scheme `ensemble` accepts. If it is empty, all names are accepted.
+      None disables the scheme.
     - `sasl_super_users` are the SASL users that pass every ACL check.
     - `any_sasl_user` is described in `Credentials`.
     """
@@ -90,7 +95,10 @@ class AuthRules:
 
 
 def initial_credentials(peer_host: str, rules: AuthRules) -> Credentials:
-    """Returns a new connection's credentials: only its IP address. skipACL passes every check but adds no id."""
+    """Returns a new connection's credentials, whose only identity is the client's IP address.
+
+    With ZooKeeper's `skipACL` setting, the credentials also pass every ACL check.
+    """
     return Credentials((("ip", peer_host),), rules.skips_acl, rules.any_sasl_user)
 
 
@@ -112,7 +120,7 @@ def authenticate(
 ) -> Credentials | None:
     """Returns the credentials after an auth packet, or None if the caller must reply AUTH_FAILED and disconnect.
 
-    Differs: a digest fails if the ids would exceed IDS_LENGTH_MAX. ZooKeeper has no bound.
+    Digest authentication fails if the connection's ids would exceed IDS_LENGTH_MAX. ZooKeeper has no such limit.
     """
     if scheme == "digest" and rules.is_digest_enabled:
         if auth is None:
@@ -144,7 +152,10 @@ def is_of_other_ensemble(scheme: str | None, auth: bytes | None, rules: AuthRule
 
 
 def meets_enforced_schemes(credentials: Credentials, rules: AuthRules) -> bool:
-    """Returns True if no auth scheme is enforced or the client has an identity in one. Source: AuthenticationHelper."""
+    """Returns True if the client has an identity in one of the required auth schemes, or if no scheme is required.
+
+    Source: ZooKeeper AuthenticationHelper.
+    """
     schemes = rules.enforced_schemes
     return not schemes or not schemes.isdisjoint([scheme for scheme, _ in credentials.ids])
 

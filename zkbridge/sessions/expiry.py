@@ -27,12 +27,12 @@ _NEVER_MS: Final = 1 << 62
 
 @final
 class Session:
-    """One session's runtime state on this server. The session table and its expiry queue own it.
+    """One session's runtime state on this server. The session table and its expiry queue own this state.
 
-    - `is_closing` means that a close is in flight and requests are dropped. `has_expired` means that a timeout caused
-      it.
-    - `holder` is the session's connection, if that is on this server.
-    - `peer` is the address of its latest connection, for the log.
+    - `is_closing` means that the write that closes the session is in flight, so its requests are dropped.
+    - `has_expired` means that the session is closing because it timed out.
+    - `holder` is the session's connection, if the client is connected to this server.
+    - `peer` is the address of the session's latest connection, for the log.
     """
 
     __slots__ = (
@@ -66,7 +66,7 @@ class Session:
         self.peer_port = port
 
     def mark_never_expiring(self) -> None:
-        """Makes every touch a no-op, for a session that is in no expiry queue and ends with its connection."""
+        """Turns off timeout tracking, for a session that is in no expiry queue and ends when its connection closes."""
         self.fresh_until_ms = _NEVER_MS
 
     def take_holder(self) -> "SessionHolder | None":
@@ -86,7 +86,7 @@ class Session:
 @trait
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SessionHolder:
-    """The base class of a connection that can hold a session. This package only compares holders by identity."""
+    """The base class of a client connection that a session can be attached to. It is compared by identity only."""
 
     __slots__ = ()
 
@@ -108,7 +108,7 @@ class ExpiryQueue:
     def touch(self, session: Session, now_ms: int) -> None:
         """Extends the session's deadline after client activity. This is cheap if the deadline does not change."""
         if now_ms < session.fresh_until_ms:
-            return  # I2
+            return  # invariant 2
         tick_ms = self._tick_ms
         timeout_ms = session.timeout_ms
         deadline_ms = ((now_ms + timeout_ms) // tick_ms + 1) * tick_ms
@@ -142,8 +142,8 @@ class ExpiryQueue:
     def expired(self, now_ms: int, delay_ms: int = 0) -> list[Session]:
         """Removes and returns the sessions whose deadline passed at least `delay_ms` ago, oldest first.
 
-        Differs: if the process was paused (no call for more than two ticks), nothing expires for one more tick. The
-        server first has to read what the clients sent during the pause.
+        Unlike in ZooKeeper, if the process was paused (no call for more than two ticks), nothing expires for one more
+        tick. The server first has to read what the clients sent during the pause.
         """
         tick_ms = self._tick_ms
         if now_ms - self._polled_ms > 2 * tick_ms:
@@ -154,7 +154,7 @@ class ExpiryQueue:
         if now_ms < self._hold_until_ms or expiry_ms < self._next_ms:
             return sessions
         self._next_ms = (expiry_ms // tick_ms + 1) * tick_ms
-        # Iterates over buckets, not ticks: a server that has just become the writer may not have polled for months.
+        # Iterates over buckets, not ticks: a server that has just become the leader may not have polled for months.
         for deadline_ms in sorted([deadline_ms for deadline_ms in self._buckets if deadline_ms <= expiry_ms]):
             for session in self._buckets.pop(deadline_ms):
                 session.deadline_ms = 0
@@ -167,10 +167,10 @@ class ExpiryQueue:
         return [(deadline_ms, list(self._buckets[deadline_ms])) for deadline_ms in sorted(self._buckets)]
 
     def check_invariants(self) -> None:
-        """Assert the module's invariants."""
+        """Asserts that each session is in the bucket of its deadline, and that no bucket is empty or overdue."""
         for deadline_ms, bucket in self._buckets.items():
             assert bucket, "an empty bucket is kept"
             assert deadline_ms >= self._next_ms, f"bucket {deadline_ms} is behind {self._next_ms}"
             for session in bucket:
-                assert session.deadline_ms == deadline_ms, repr(session)  # I1
-                assert session.fresh_until_ms in (0, deadline_ms - session.timeout_ms), repr(session)  # I2
+                assert session.deadline_ms == deadline_ms, repr(session)  # invariant 1
+                assert session.fresh_until_ms in (0, deadline_ms - session.timeout_ms), repr(session)  # invariant 2

@@ -1,11 +1,11 @@
 """Generates session ids that are unique across servers and restarts.
 
-id: low byte of the server id | milliseconds at start, low 40 bits | counter u16, which carries into the milliseconds
+    id: low byte of the server id | start time in milliseconds, low 40 bits | counter u16, which carries into the time
 
-Worked example: server 1 started at millisecond 0x1bc3d2 issues 0x1000000_1bc3d2_0000, ..0001, and so on. A process that
-issues fewer than 65,536 ids per millisecond never reaches the ids of a later one. In an ensemble two members can have
-the same low byte (1 and 257). There, 40 random bits replace the time, and the writer rejects a new session whose id is
-already in use.
+For example, server 1 that started at millisecond 0x1bc3d2 issues 0x1000000_1bc3d2_0000, ..0001, and so on. A process
+that issues fewer than 65,536 ids per millisecond never reaches the ids of a process that starts later. In an ensemble,
+two server ids can have the same low byte (1 and 257). So an ensemble uses 40 random bits instead of the time, and the
+leader rejects a new session whose id is already in use.
 
 Source: ZooKeeper SessionTrackerImpl.initializeNextSessionId; docs/zookeeper-protocol.md#sessions.
 """
@@ -13,7 +13,10 @@ Source: ZooKeeper SessionTrackerImpl.initializeNextSessionId; docs/zookeeper-pro
 from typing import Final, final
 
 SERVER_ID_MAX: Final = 254
-"""The largest top byte of a session id. 0xff marks TTL znodes, so a server id that ends in 0xff uses 0xfe."""
+"""The largest top byte of a session id. A server whose id ends in the byte 0xff uses this value instead.
+
+ZooKeeper reserves the top byte 0xff of a znode's ephemeralOwner to mark TTL znodes.
+"""
 
 _COUNTER_BITS: Final = 16
 _SERVER_ID_SHIFT: Final = 56
@@ -34,7 +37,7 @@ class SessionIds:
         self._low = (start << _COUNTER_BITS) & _LOW_MASK
 
     def next_id(self) -> int:
-        """Returns a new signed 64-bit session id. It is never 0 or the owner value that marks containers."""
+        """Returns a new signed 64-bit session id. It is never 0 or the ephemeralOwner value that marks containers."""
         while True:
             unsigned = (self._server_id << _SERVER_ID_SHIFT) | self._low
             self._low = (self._low + 1) & _LOW_MASK

@@ -1,11 +1,13 @@
 """Decides which server is responsible for expiring a session.
 
-A session's record names the server that has its connection, and only that server tracks its timeout. If that server
-dies, the live server with the lowest name takes over. It gives each such session a full timeout and then expires it.
+A stored session names the server that its client is connected to, and only that server tracks the session's timeout. If
+that server dies, the live server with the lowest name takes over. The new server waits one full timeout before it
+expires such a session.
 
-    live servers: 3 and 7      7 expires the sessions of 7      3 expires those of 5, which is dead
+For example, if servers 3 and 7 are alive and server 5 is dead, server 3 expires the sessions of 3 and 5, and server 7
+expires its own sessions.
 
-Invariant: while the servers agree on which of them are alive, at most one is responsible for a session. If they
+Invariant: while the servers agree on which of them are alive, at most one server is responsible for a session. If they
 disagree, the transaction that closes the session still takes effect only once.
 """
 
@@ -31,7 +33,7 @@ class SessionOwners:
         self._live: frozenset[str] = frozenset()
 
     def set_own_name(self, own: str) -> None:
-        """Sets the name by which session records refer to this server."""
+        """Sets the name by which stored sessions refer to this server."""
         self.own = own
 
     def update_live(self, live: frozenset[str]) -> frozenset[str]:
@@ -41,5 +43,5 @@ class SessionOwners:
         return gone
 
     def is_responsible_for(self, bridge: str) -> bool:
-        """Returns True if this server must expire the sessions whose record names the server `bridge`."""
+        """Returns True if this server must expire the sessions that last connected to the server named `bridge`."""
         return bridge == self.own or (bridge not in self._live and self.own == min(self._live, default=self.own))

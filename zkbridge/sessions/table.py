@@ -1,13 +1,14 @@
-"""The session table: maps each session to its connection and tracks when it expires.
+"""The session table: maps each session to its connection and tracks when the session expires.
 
-The table never creates a session itself. The caller adds sessions from applied changes or from the loaded replica.
+The table never creates a session itself. The caller adds a session after it is committed to the store or loaded from
+the store. The arrows below are labelled with the methods that change a session's state:
 
-    absent --opened/restored--> OPEN --closing/expired--> CLOSING --closed--> absent
-                                  ^---------reopened---------'      (the close could not be written)
+    absent --opened--> OPEN --closing/expired--> CLOSING --closed--> absent
+                         ^---------reopened---------'      (the close could not be written)
 
 Invariants:
-1. A session's holder is the connection that attached last, or None once that connection has detached.
-2. OPEN sessions are in the expiry queue, CLOSING ones are not.
+1. A session's `holder` is the connection that attached last, or None once that connection has detached.
+2. OPEN sessions are in the expiry queue, and CLOSING sessions are not.
 
 Source: ZooKeeper SessionTrackerImpl, ZooKeeperServer.reopenSession; docs/zookeeper-protocol.md.
 """
@@ -60,12 +61,15 @@ class SessionTable:
         self._queue: Final = ExpiryQueue(tick_ms, now_ms)
         self._sessions: Final[dict[int, Session]] = {}
 
-    # Changes that the replica has applied.
+    # Changes that were committed to the store.
 
     def opened(
         self, session_id: int, timeout_ms: int, password: bytes, now_ms: int, holder: SessionHolder | None = None
     ) -> Session:
-        """Adds a session that was just opened or loaded. It gets a full timeout, so a restart expires nothing early."""
+        """Adds a session that was just opened, or loaded from the store at startup.
+
+        The session gets its full timeout from `now_ms`, so a server restart never expires a session early.
+        """
         assert session_id not in self._sessions, f"session {session_id:#x} opened twice"
         session = Session(session_id, timeout_ms, password)
         session.holder = holder
@@ -74,7 +78,7 @@ class SessionTable:
         return session
 
     def changed(self, session_id: int, timeout_ms: int, password: bytes, now_ms: int) -> None:
-        """Updates a session's timeout and password after its key was rewritten, by a reconnect or an etcd client."""
+        """Updates a session's timeout and password after a reconnect or an etcd client changed them in the store."""
         session = self._sessions.get(session_id)
         if session is None:
             return
@@ -91,7 +95,7 @@ class SessionTable:
                 self._queue.retime(session, session.timeout_ms, now_ms)
 
     def closed(self, session_id: int) -> Session | None:
-        """Removes a closed session and returns it, or None if unknown. The caller deals with its connection."""
+        """Removes a closed session and returns it, or None if it is unknown. The caller must close its connection."""
         session = self._sessions.pop(session_id, None)
         if session is None:
             return None
@@ -119,12 +123,15 @@ class SessionTable:
             return Attachment(None, displaced, False)
         timeout_ms = self.negotiate(requested_ms)
         timeout_changed = timeout_ms != session.timeout_ms
-        session.holder = holder  # I1
+        session.holder = holder  # invariant 1
         self._queue.retime(session, timeout_ms, now_ms)
         return Attachment(session, displaced, timeout_changed)
 
     def detach(self, session_id: int, holder: SessionHolder) -> bool:
-        """Detaches a closed connection from its session, which stays open. Returns False if it was not the holder."""
+        """Detaches the closed connection `holder` from its session, which stays open.
+
+        Returns False if the session is unknown or was not attached to that connection.
+        """
         session = self._sessions.get(session_id)
         if session is None or session.holder is not holder:
             return False
@@ -138,18 +145,20 @@ class SessionTable:
         self._queue.touch(session, now_ms)
 
     def touch_by_id(self, session_id: int, now_ms: int) -> None:
-        """Touches a session whose client was active on another server.
+        """Restarts the timeout of a session whose client was active on another server.
 
-        Callers also use it as soon as a session asks to move, because the write of the move may be delayed.
+        Callers also use it as soon as a client asks to resume its session on a new connection, because the write that
+        records the move may be delayed.
         """
         session = self._sessions.get(session_id)
         if session is not None:
             self.touch(session, now_ms)
 
     def reset_touch_filter(self, session_ids: Iterable[int]) -> None:
-        """Makes the next request of each session call `touch`, even if its deadline here would not change.
+        """Makes the next request of each of these sessions count as new activity (`touch`).
 
-        The leader tracks these sessions too, with different tick boundaries, and must be notified of new activity.
+        Normally a request skips that call if it would not move the session's deadline on this server. But the leader
+        rounds deadlines to different tick boundaries, so the leader must be notified of the activity anyway.
         """
         for session_id in session_ids:
             session = self._sessions.get(session_id)
@@ -164,11 +173,11 @@ class SessionTable:
         if session is None or session.is_closing:
             return None
         session.is_closing = True
-        self._queue.remove(session)  # I2
+        self._queue.remove(session)  # invariant 2
         return session
 
     def reopened(self, session_id: int, now_ms: int) -> None:
-        """Reopens a closing session with a full timeout, because the store rejected the write of its close."""
+        """Reopens a closing session with a full timeout, because the store rejected the write that would close it."""
         session = self._sessions.get(session_id)
         if session is not None and session.is_closing:
             session.is_closing = False
@@ -176,7 +185,7 @@ class SessionTable:
             self._queue.touch(session, now_ms)
 
     def expired(self, now_ms: int, delay_ms: int = 0) -> list[Session]:
-        """Marks the sessions that have timed out as closing and returns them. The caller must write their close.
+        """Marks the sessions that have timed out as closing and returns them. The caller must close them in the store.
 
         Call it at least twice per tick. Every deadline is extended by `delay_ms`.
         """
@@ -205,9 +214,9 @@ class SessionTable:
         return self._queue.deadlines()
 
     def check_invariants(self) -> None:
-        """Assert the module's and the queue's invariants."""
+        """Asserts that the expiry queue is consistent and holds exactly the open sessions."""
         self._queue.check_invariants()
         queued = [session for _, sessions in self._queue.deadlines() for session in sessions]
         assert len(queued) == len(set(queued))
         alive = {session for session in self._sessions.values() if not session.is_closing}
-        assert set(queued) == alive, "the queue and the open sessions differ"  # I2
+        assert set(queued) == alive, "the queue and the open sessions differ"  # invariant 2

@@ -1,8 +1,9 @@
-"""The embedded store: a `FencedBackend` on an etcdcore member in the same process and event loop.
+"""The embedded store, which runs a member of etcdcore (our etcd implementation) in the server's own event loop.
 
-Start with `store`. `opening` opens the member, and `bootstrap` covers the time in which a new server has none yet.
-`writes` builds transactions and reports their outcomes, `listener` forwards the member's other notifications, and
-`pages` reads all keys. `ensemble` gives access to the other members, and `statistics` to logs and metrics.
+Start with `store`. `opening` opens the Raft member, and `bootstrap` substitutes for it while a new server waits to form
+or join a cluster. `writes` builds transactions and reports their results, `listener` forwards the member's other
+notifications, and `pages` reads all keys. `ensemble` gives access to the other members. `statistics` produces log
+events and metrics.
 
 This package imports the backend's interfaces and etcdcore's public API.
 """

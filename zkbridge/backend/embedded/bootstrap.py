@@ -1,8 +1,8 @@
-"""The store of a server that has no data yet and waits for the other servers of its roster.
+"""The store of a new server that has no data yet and waits for the other servers in its `server.N` lines.
 
-Such a server has no member until a majority has bootstrapped the cluster, or a running cluster has admitted it. As in
-ZooKeeper, it answers probes, four-letter words and read-only clients meanwhile. So these classes present an empty store
-without a leader until the member is open, and are the ordinary embedded store from then on.
+Such a server cannot open its Raft member until a majority has formed the cluster, or a running cluster has admitted the
+server. As in ZooKeeper, the server meanwhile answers health probes, four-letter words and read-only clients. So these
+classes present an empty store without a leader until the member is open, and then act as the ordinary embedded store.
 """
 
 import asyncio
@@ -16,14 +16,17 @@ from zkbridge.backend.ensemble_interface import EnsembleMember, Follower
 from zkbridge.backend.interface import FencedStoreListener, RevisionSink, StoreEvent, StoreStatistics
 
 EMPTY_REVISION: Final = 1
-"""The revision of a store without any write. The member opens at it, since only a server without data bootstraps."""
+"""The revision of a store that has never been written to. A new server's store starts at this revision."""
 
 AWAITING_MEMBERS: Final = "no leader is known: this server has no data yet, and is waiting to form or join the ensemble"
 
 
 @final
 class BootstrappingEnsemble(EmbeddedEnsemble):
-    """Reports the configured members until this server's member is open. This server has the id 0 in `configured`."""
+    """The ensemble of a new server, which reports the configured member list until the server has joined the cluster.
+
+    In `configured`, this server has the provisional member id 0.
+    """
 
     __slots__ = ("_configured",)
 
@@ -56,7 +59,7 @@ class BootstrappingEnsemble(EmbeddedEnsemble):
 
 @final
 class BootstrappingBackend(EmbeddedBackend):
-    """An embedded store whose member the task `opening` is still opening.
+    """An embedded store that appears empty and leaderless until the task `opening` has opened its Raft member.
 
     It overrides the methods that a server calls before its store is writable.
     """
@@ -70,9 +73,9 @@ class BootstrappingBackend(EmbeddedBackend):
         self._subscription: tuple[RevisionSink, FencedStoreListener, bytes] | None = None
 
     async def _wait_open(self) -> bool:
-        """Attaches the member once it is open. Returns False if the opening was cancelled or has failed.
+        """Waits until the Raft member is open and starts using it. Returns False if opening was cancelled or failed.
 
-        The task group of `opening` raises the failure.
+        The error of a failed opening is raised by the task group, not by this method.
         """
         await asyncio.wait([self._opening])
         if self._opening.cancelled() or self._opening.exception() is not None:

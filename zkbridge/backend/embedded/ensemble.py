@@ -1,4 +1,4 @@
-"""Implements `Ensemble` on the member in this process."""
+"""Implements the `Ensemble` interface on the Raft member that runs in this process."""
 
 import time
 from collections.abc import Awaitable, Iterator, Sequence
@@ -40,7 +40,10 @@ class _NullListener(EnsembleListener):
 
 
 class EmbeddedEnsemble(Ensemble):
-    """The ensemble as the member in this process sees it. The backend calls `attach` when that member is open."""
+    """Provides the Raft status, membership changes and messages to other servers, through this server's Raft member.
+
+    Call `attach` once that member is open.
+    """
 
     __slots__ = ("_member_id", "leadership_listener", "listener", "member")
 
@@ -129,7 +132,7 @@ class EmbeddedEnsemble(Ensemble):
         self.listener = listener
 
     def watch_leadership(self, listener: LeadershipListener) -> None:
-        """Implements `FencedBackend.watch_leadership`, and lets the member become the leader from now on."""
+        """Reports the current Raft leader and every change to `listener`, and lets this server become the leader."""
         self.leadership_listener = listener
         self.member.set_reluctant(is_reluctant=False)
         listener.leadership_changed(self.member.leader_id, self.member.is_writer)

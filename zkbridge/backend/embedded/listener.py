@@ -1,4 +1,4 @@
-"""Translates the notifications of an etcdcore member into calls of the backend's listeners."""
+"""Translates the notifications of the embedded store (etcdcore) into calls of the ZooKeeper server's listeners."""
 
 from typing import Final, final
 
@@ -25,7 +25,7 @@ _EVENT_PUT: Final = 0
 
 @final
 class StoreListener(RevisionListener):
-    """Forwards the member's revisions, lease expiries, peer messages and state changes to the server."""
+    """Forwards the embedded store's revisions, lease expiries, peer messages and state changes to the server."""
 
     __slots__ = ("_ensemble", "_is_refusing", "_listener", "_prefix", "_sink")
 
@@ -39,7 +39,7 @@ class StoreListener(RevisionListener):
         self._is_refusing = False
 
     def wants_known_changes(self) -> bool:
-        return False  # The plans of this server's writes already hold their changes.
+        return False  # The server already knows the changes of its own writes.
 
     def revision_applied(
         self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes = b""
@@ -62,9 +62,9 @@ class StoreListener(RevisionListener):
             self._listener.decision_applied(revision, [], note)
 
     def state_replaced(self, revision: int) -> None:
-        """Reloads the sink after a snapshot has replaced the store.
+        """Passes all of the tree's keys to the server again, after a Raft snapshot has replaced the store's contents.
 
-        It does not yield to the event loop, because the next revision may follow at once.
+        This method does not yield to the event loop, because the store may apply the next revision right after it.
         """
         for page in state_pages(self._ensemble.member, self._prefix, revision):
             self._sink.state_read(page)

@@ -25,12 +25,15 @@ promoted soon, while an ensemble may keep many observers near distant clients.
 """
 
 BOOTSTRAP_WAIT_S: Final = 1.0
-"""How long a new server waits for the other servers before it opens its ports without a member (see `bootstrap`)."""
+"""How long a new server waits for the cluster to form before it opens its client ports anyway (see `bootstrap`)."""
 
 
 @final
 class StoreSettings:
-    """The settings of the embedded store in both modes. `etcd_addr` is the address for etcd clients, or empty."""
+    """The embedded store's settings that apply to both a standalone server and an ensemble.
+
+    `etcd_addr` is the address on which to serve etcd clients, or empty to serve none.
+    """
 
     __slots__ = ("compaction_retention_s", "data_dir", "etcd_urls", "segment_bytes")
 
@@ -49,9 +52,10 @@ class StoreSettings:
 
 
 def open_standalone_store(settings: StoreSettings) -> EmbeddedBackend:
-    """Locks the data directory, replays its log and returns the store. It blocks the event loop meanwhile.
+    """Locks the data directory, replays the write-ahead log and returns the store. Blocks the event loop meanwhile.
 
-    Raises BackendError if another process uses the directory, its log is corrupt, or another program wrote it.
+    Raises BackendError if another process uses the directory, the log is corrupt, or the directory holds another
+    program's data.
     """
     started = time.monotonic()
     try:
@@ -64,10 +68,11 @@ def open_standalone_store(settings: StoreSettings) -> EmbeddedBackend:
 async def open_ensemble_store(
     settings: StoreSettings, ensemble: EnsembleSettings, group: asyncio.TaskGroup
 ) -> EmbeddedBackend:
-    """Opens the store of an ensemble's member. A server without data first bootstraps or joins the cluster.
+    """Opens the store of one server of an ensemble. A server without data first forms or joins the cluster.
 
-    If a server with `server.N` lines has to wait for the others, this returns a store whose member a task in `group`
-    opens later. Raises BackendError, here or from that task.
+    A server that is configured with `server.N` lines may have to wait for the other servers. This function then returns
+    a store that appears empty, and a task in `group` finishes opening it. A failure is raised as BackendError, by this
+    function or by that task.
     """
     # Imported late, so that a standalone server starts faster.
     from etcdcore import roster_of
@@ -127,7 +132,10 @@ def _backend_of(opened: OpenedMember) -> EmbeddedBackend:
 
 
 def _configured_members(roster: "Roster") -> list[EnsembleMember]:
-    """Returns the roster's members with provisional ids: 0 for this server, and its position from 1 for each other."""
+    """Returns the members in the `server.N` lines, with provisional ids.
+
+    This server gets the id 0. Every other server gets its position in the list, counted from 1.
+    """
     return [
         EnsembleMember(0 if one.name == roster.own_name else number, one.name, one.peer_urls, is_learner=one.is_learner)
         for number, one in enumerate(roster.members, 1)

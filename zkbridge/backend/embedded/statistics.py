@@ -1,4 +1,4 @@
-"""Reports the embedded store to operators: the results of its recovery, its timings and its metrics."""
+"""Builds the embedded store's log events about recovery at startup, and its timings and metrics."""
 
 import asyncio
 from typing import Final, final
@@ -10,7 +10,10 @@ from zkbridge.backend.store_statistics import TimesSinceReset
 from zkbridge.summary import Summary
 
 SLOW_SYNC_S: Final = 1.0
-"""The default of ZooKeeper's `fsync.warningthresholdms`. The first histogram bucket above it begins at 1.024 s."""
+"""The duration above which a log sync counts as slow. It is the default of ZooKeeper's `fsync.warningthresholdms`.
+
+Syncs are counted from histogram buckets, so the effective threshold is 1.024 s.
+"""
 
 
 @final
@@ -27,7 +30,7 @@ class RecoveryEvent:
 
 @final
 class MemberStatistics:
-    """Builds log events and statistics from a member's counters. `open_ms` is the time that the member took to open."""
+    """Builds log events and statistics from the embedded store's counters. `open_ms` is how long it took to open."""
 
     __slots__ = ("_checkpoint_times", "_member", "_open_ms", "_sync_times")
 
@@ -38,7 +41,7 @@ class MemberStatistics:
         self._checkpoint_times: Final = TimesSinceReset()
 
     def recovery_events(self) -> list[RecoveryEvent]:
-        """Returns the log events that describe the member's recovery."""
+        """Returns the log events that describe how the store recovered its state from disk at startup."""
         report = self._member.recovery_report
         events: list[RecoveryEvent] = []
         tail = report.torn_tail
@@ -94,7 +97,7 @@ class MemberStatistics:
 
 
 def bootstrap_statistics() -> StoreStatistics:
-    """Returns the statistics of a store whose member is not open yet: it has no leader and has written nothing."""
+    """Returns placeholder statistics for a new server that has not joined a cluster yet: no leader and no writes."""
     return StoreStatistics(
         sync_ms=Summary(),
         checkpoint_ms=Summary(),
@@ -112,7 +115,10 @@ def _has_leader_family(value: int) -> Family:
 
 
 def _families(member: Member) -> list[Family]:
-    """Returns the store's main metrics under etcd's names, so that etcd's dashboards work. The etcd port serves all."""
+    """Returns the store's main metrics under etcd's names, so that etcd's dashboards work.
+
+    The full set of metrics is served on the port for etcd clients.
+    """
     counts, store, log = member.counts, member.store, member.log_writer
     allocated, used = store.engine.size()
     sync, commit, done = log.write_s, counts.commit_s, member.store_counts

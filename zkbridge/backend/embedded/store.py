@@ -1,4 +1,4 @@
-"""Implements `FencedBackend` on an etcdcore member in this process."""
+"""The embedded store: implements `FencedBackend` on a Raft member of etcdcore that runs in this process."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 _log = structlog.get_logger()
 
 BARRIER_PAUSE_S: Final = 0.05
-"""The delay before a barrier is requested again after a change of leader has dropped it."""
+"""The delay before retrying a linearizable read that failed because the leader changed."""
 
 
 @final
@@ -64,7 +64,7 @@ class _Barrier(Proposal):
 
 @final
 class OpenedMember:
-    """A member that is open but not running yet.
+    """This server's Raft member, with its data loaded from disk but not running yet.
 
     `etcd_urls` are the addresses for etcd clients, and `peers` is the port for the other members of an ensemble.
     """
@@ -81,18 +81,18 @@ class OpenedMember:
 
 
 class EmbeddedBackend(FencedBackend):
-    """The store on an etcdcore member in this process. The caller runs `serve` in a task and subscribes once."""
+    """The store that runs inside this process. The caller runs `serve` in a task and calls `subscribe` once."""
 
     __slots__ = ("_ensemble", "_etcd_urls", "_peers", "_statistics", "_writes", "member")
 
     def __init__(self, member: Member | None, ensemble: EmbeddedEnsemble | None = None) -> None:
-        """Without a member, the caller has to call `attach` before it uses the store."""
+        """If `member` is None, the caller must supply the Raft member through `attach` before using the store."""
         self._ensemble: Final = EmbeddedEnsemble() if ensemble is None else ensemble
         if member is not None:
             self.attach(OpenedMember(member))
 
     def attach(self, opened: OpenedMember) -> None:
-        """Connects this backend to its member, once that is open."""
+        """Makes this backend use the given Raft member, which has just been opened."""
         self.member = opened.member
         self._peers = opened.peers
         self._etcd_urls = opened.etcd_urls
@@ -100,7 +100,7 @@ class EmbeddedBackend(FencedBackend):
         self._ensemble.attach(opened.member)
 
     def log_opening(self) -> None:
-        """Logs what the member's recovery found."""
+        """Logs how the store recovered its state from disk at startup."""
         for entry in self._statistics.recovery_events():
             getattr(_log, entry.level)(entry.event, **entry.fields)
 
@@ -116,7 +116,7 @@ class EmbeddedBackend(FencedBackend):
     async def serve_etcd(
         self, stop: asyncio.Event, serving: Callable[[list[str]], None], response_bytes_max: int
     ) -> None:
-        """Serves etcd's API for this store on `etcd_urls`, from the time it is writable until `stop` is set.
+        """Waits until the store is writable, then serves etcd's client API on `etcd_urls` until `stop` is set.
 
         Calls `serving` with the bound addresses. Raises BackendError, for example if the port is in use.
         """
@@ -135,9 +135,9 @@ class EmbeddedBackend(FencedBackend):
             raise BackendError(str(error)) from error
 
     async def wait_writable(self) -> None:
-        """Waits until the store accepts writes and, in an ensemble, until this member has caught up.
+        """Waits until the store accepts writes and, in an ensemble, until this server has caught up with the leader.
 
-        Its earlier state may be far behind, and a snapshot may replace it.
+        Before that, the local data may be far behind, and a snapshot may replace it.
         """
         try:
             await self.member.wait_writable()
@@ -192,7 +192,7 @@ class EmbeddedBackend(FencedBackend):
         return self.member.revision()
 
     def ensemble(self) -> Ensemble:
-        """Returns the member's view of the other members, for the ensemble mode."""
+        """Returns the interface to the Raft status, membership changes and messages to the other servers."""
         return self._ensemble
 
     def take_over(self, fence_key: bytes, value: bytes, token: WriteToken) -> None:

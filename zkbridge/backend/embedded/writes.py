@@ -1,9 +1,15 @@
-"""Submits a server's writes to its member as fenced transactions, and reports their outcomes to the sink.
+"""Turns the server's writes into conditional transactions of the embedded store, and reports their results.
+
+Only one server may write at a time. That server has put the fence key, and each transaction checks that the key is
+unchanged. A session's write becomes this transaction:
+
+    if the fence key is unchanged and the session's key exists:    apply the deletes and puts
+    else if the fence key is unchanged:                            put the fence key, which fails all later writes
 
 Invariants:
-1. A write allocates only its operations, a `Txn` and a `Write`. The compares and the else branch are built once for
-   each fence and session key.
-2. The sink receives a revision of this server's own write with its token and no events, and any other with its events.
+1. A write allocates only its operations, a `Txn` and a `Write`. The compares and the else branch are cached.
+2. The server's listener (`RevisionSink`) receives its own applied write as a `WriteToken` without events. It receives
+   every other revision as events.
 """
 
 from collections.abc import Sequence
@@ -25,12 +31,15 @@ _RESULT_EQUAL: Final = 0
 _RESULT_GREATER: Final = 1
 
 SESSIONS_CACHED_MAX: Final = 16_384
-"""The number of sessions whose compares are cached. A full cache is cleared, since an entry is cheap to rebuild."""
+"""The maximum number of sessions whose transaction compares are cached.
+
+A full cache is simply cleared, because an entry is cheap to rebuild.
+"""
 
 
 @final
 class Write(Proposal):
-    """A write in flight, which reports its outcome to the sink."""
+    """A Raft proposal for one of the server's writes. It reports its result to the server, identified by `token`."""
 
     __slots__ = ("fence_key", "token", "writes")
 
@@ -50,7 +59,7 @@ class Write(Proposal):
 
     def dropped(self, error: CoreError, is_decided: bool) -> None:
         if is_decided and isinstance(error, NotLeader):
-            # Another member leads, so treat this as if its server had already taken the fence.
+            # Another server leads now, so report this as if that server had already put the fence key.
             self.writes.sink.write_refused(self.token, REFUSED_FENCE, 0)
         else:
             self.writes.sink.write_dropped(self.token, error.text, is_decided)
@@ -58,7 +67,10 @@ class Write(Proposal):
 
 @final
 class FencedWrites:
-    """Builds the transactions for one server's writes, and reports their outcomes to `sink`."""
+    """Submits writes as transactions that succeed only while this server has the sole right to write.
+
+    It reports each result to `sink`.
+    """
 
     __slots__ = (
         "_else_branch",
@@ -109,10 +121,10 @@ class FencedWrites:
         self._member.submit(command, Write(self, fence.key, token), leader_only=True)
 
     def failed(self, write: Write, result: object) -> None:
-        """Reports a write whose compares failed or that the store rejected with an error.
+        """Reports a write whose compares failed, or that the store rejected with an error.
 
-        If the else branch put the fence key, that key is read back to make its event. This is rare, so the read is
-        affordable.
+        If the write's session is gone, the transaction has put the fence key to fail all later writes. This method then
+        reads that key, to report the put as an event. The case is rare, so the extra read costs little.
         """
         if isinstance(result, CoreError):
             self.sink.write_refused(write.token, result.text, 0)

@@ -1,19 +1,21 @@
-"""Merges the watch's events and the responses to this server's transactions into one sequence of revisions. Pure.
+"""Merges etcd's watch events and its responses to this server's transactions into one sequence of revisions.
 
-The watch reports what changed, and a transaction's response reports that the change was this server's. The two arrive
-on different streams, in either order. So a revision that changes a key of an undecided write waits for that write's
-response:
+The watch reports what changed, and a transaction's response shows that this server made the change. The two arrive on
+different streams, in either order. So a watched revision is held back if it changes a key for which this server has a
+write in flight:
 
-    watch: 7 (n/a)          held, because a write to n/a is undecided
-    watch: 8 (n/b)          held behind 7
-    response: revision 7    7 is delivered with the write's token, then 8 with its events
-    response: revision 9    delivered without waiting for the watch, since no revision lies between 8 and 9
+    watch: revision 7 changes key a    held, because a write to a is in flight
+    watch: revision 8 changes key b    held behind 7
+    response: revision 7               7 is delivered as this server's own write, then 8 with its events
+    response: revision 9               delivered without waiting for the watch, since 9 directly follows 8
 
 Invariants:
-1. The sink receives revisions in order and once each, either with the tokens of this server's writes or with events.
-2. A revision is held back only while a write of this server to one of its keys is undecided.
-3. A waiter is notified once the sink has received its revision, whichever client made that revision.
-4. Between `lose_history` and `replaced` the replica may be stale, so neither the sink nor a waiter is notified.
+1. The server's listener (`RevisionSink`) receives revisions in order and once each, either as its own writes or as
+   events.
+2. A revision is held back only while this server has a write in flight to one of the revision's keys.
+3. A `RevisionWaiter` is notified once its revision is delivered, whichever etcd client made that revision.
+4. Between `lose_history` and `replaced` the in-memory tree may be stale, so nothing is delivered and no waiter is
+   notified.
 """
 
 from abc import abstractmethod
@@ -29,20 +31,20 @@ from zkbridge.backend.interface import RevisionSink, StoreEvent, WriteToken
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class RevisionWaiter:
-    """A callback that runs once the sink has received a given revision."""
+    """A callback that runs once this server has applied a given etcd revision to its in-memory tree."""
 
     __slots__ = ()
 
     @abstractmethod
     def revision_delivered(self, revision: int) -> None:
-        """Called when the sink has received all revisions up to and including this one."""
+        """Called when this server has applied all revisions up to and including `revision`."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SeenEvents:
-    """The watch's events for one revision, converted on demand.
+    """The etcd watch's events for one revision, converted to `StoreEvent` only on demand.
 
-    Most revisions are this server's own, and then only the keys are needed.
+    Most revisions come from this server's own writes, and for those only the events' keys are needed.
     """
 
     __slots__ = ()
@@ -74,7 +76,7 @@ class EventList(SeenEvents):
 
 @final
 class Arrivals:
-    """Queues revisions and delivers them to the sink in order. `delivered` is the last one delivered."""
+    """Queues etcd revisions and delivers them in order to the listener `sink`. `delivered` is the latest delivered."""
 
     def __init__(self, sink: RevisionSink, revision: int) -> None:
         self._sink: Final = sink
@@ -94,47 +96,53 @@ class Arrivals:
         self._undecided.update(keys)
 
     def decided(self, keys: Iterable[bytes]) -> None:
-        """Records that the writes to these keys are decided. Call `made` first for those that were applied."""
+        """Records that the writes to these keys are no longer in flight. For an applied write, call `made` first."""
         self._undecided.difference_update(keys)
 
     def made(self, revision: int, tokens: list[WriteToken]) -> bool:
-        """Records that these writes made this revision. Returns False if the sink is past it (`was_skipped`)."""
+        """Records that etcd applied this server's writes `tokens` at `revision`.
+
+        Returns False if delivery has already passed that revision. `was_skipped` then gives the cause.
+        """
         if revision <= self.delivered:
             return False
         self._own[revision] = tokens
         return True
 
     def was_skipped(self, revision: int) -> bool:
-        """Returns True if the watch skipped a revision that `made` rejected, and False if a reload covered it."""
+        """Explains why delivery passed the revision of one of this server's own writes.
+
+        Returns True if the etcd watch skipped the revision, and False if a reload of the tree already included it.
+        """
         return revision > self._loaded_revision
 
     def seen(self, revision: int, events: SeenEvents) -> None:
-        """Queues one complete revision from the watch. Without events, it is a progress notification."""
+        """Queues all events of one revision from the etcd watch. A progress notification is queued with no events."""
         if revision > self.shown:
             self._seen.append((revision, events))
 
     def lose_history(self) -> None:
-        """Suspends delivery until `replaced`, because the watch has missed revisions.
+        """Stops delivering revisions until the tree is reloaded (`replaced`), because the watch has missed revisions.
 
-        This keeps the sink from getting ahead of the state that is being reloaded.
+        This keeps the in-memory tree from getting ahead of the state that is being reloaded.
         """
         self._has_history = False
 
     @property
     def has_history(self) -> bool:
-        """False while a reload is pending, that is, between `lose_history` and `replaced`."""
+        """False if the watch has missed revisions and the tree has not been reloaded yet."""
         return self._has_history
 
     # Output
 
     def wait(self, revision: int, waiter: RevisionWaiter) -> None:
-        """Registers a waiter. The first `deliver` at which the sink has this revision notifies it."""
+        """Registers a callback that `deliver` calls once `revision` has been delivered."""
         self._waiter_count += 1
         heappush(self._waiters, (revision, self._waiter_count, waiter))
 
     @property
     def missing(self) -> int:
-        """The lowest revision that has a waiter, if the watch has not reported it yet. Otherwise 0."""
+        """The lowest revision that a callback waits for, if the etcd watch has not reported it yet. Otherwise 0."""
         if not self._waiters:
             return 0
         revision = self._waiters[0][0]
@@ -146,7 +154,7 @@ class Arrivals:
         return self._seen[-1][0] if self._seen else self.delivered
 
     def deliver(self) -> None:
-        """Delivers all revisions that are ready to the sink, and notifies their waiters."""
+        """Passes all revisions that are ready to the server's listener, and runs the callbacks that waited for them."""
         while True:
             while self._has_history and self._waiters and self._waiters[0][0] <= self.delivered:
                 _, _, waiter = heappop(self._waiters)
@@ -171,7 +179,7 @@ class Arrivals:
         revision, events = self._seen[0]
         tokens = self._own.pop(revision, None)
         if tokens is None and self._undecided and events.changes_any(self._undecided):
-            return False  # I2
+            return False  # invariant 2
         self._seen.popleft()
         self.delivered = revision
         if tokens is None:
@@ -181,8 +189,9 @@ class Arrivals:
         return True
 
     def replaced(self, revision: int) -> list[WriteToken]:
-        """Resumes delivery after a reload at `revision`. Returns the undelivered writes that the reloaded state
-        contains.
+        """Resumes delivering revisions after the tree was reloaded at `revision`.
+
+        Returns this server's applied writes that were not reported yet and that the reloaded tree already includes.
         """
         self._seen.clear()
         undelivered: list[WriteToken] = []

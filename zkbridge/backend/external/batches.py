@@ -1,20 +1,22 @@
-"""Chooses the waiting writes that share the next transaction. Pure.
+"""Chooses which queued writes share the next etcd transaction. The module does no I/O.
 
-The writes of one lane (one session) form a chain, and each write is a link of it. Without chains, a client that
-pipelines would get one write for each round trip. The price is that writes can share a zxid, unless `--no-etcd-merge`
-is set.
+The writes of one session within a transaction form a chain. Without chains, a client that pipelines would get only one
+write done in each round trip. The price is that writes can share a zxid, unless `--no-etcd-merge` is set.
 
-A write that loses a race must fail only the later writes of its own session. Nesting each link in the success branch of
-the previous one achieves that, but costs etcd more. So a chain is first sent flat, all or nothing, and is nested if
-that fails. etcd evaluates all compares on the state before the transaction.
+A write whose compares fail must fail only the later writes of its own session. Nesting each write in the success branch
+of the previous write achieves that, but costs etcd more. So a chain is first sent flat, with all compares together, and
+is sent again nested if that fails. etcd evaluates all compares against the state before the transaction. For writes of
+the sessions A, B and C:
 
-    waiting: A1 B1 A2 C1        txn: [if A1 and A2 then A1, A2] [if B1 then B1] [if C1 then C1]
+    queued: A1 B1 A2 C1         txn: [if A1 and A2 then A1, A2] [if B1 then B1] [if C1 then C1]
     if chain A fails:                [if A1 then (A1, [if A2 then A2])]
 
 Invariants:
-1. A write is taken only if all earlier waiting writes of its lane are, and its lane has no transaction in flight.
+1. A write is chosen only if all earlier queued writes of its session are chosen too, and the session has no transaction
+   in flight.
 2. A transaction stays within etcd's limits. As in `checkTxnRequest` (etcd's `api/v3rpc/key.go`), operations are counted
-   along each path of nested transactions: the number of chains, plus the larger of each link's compares and operations.
+   along each path of nested transactions: the number of chains, plus the larger of each write's compares and
+   operations.
 """
 
 from collections.abc import Iterable
@@ -26,13 +28,19 @@ Chain = list[GuardedWrite]
 
 
 def operation_count(write: GuardedWrite) -> int:
-    """Returns what a write counts against `--max-txn-ops`, including one operation for a link nested in it."""
+    """Returns how many operations a write counts toward etcd's `--max-txn-ops`.
+
+    The count includes one operation for the session's next write, which may be nested in this write's transaction.
+    """
     return max(len(write.guards), len(write.puts) + len(write.deletes) + 1)
 
 
 @final
 class Limits:
-    """etcd's `--max-txn-ops` and `--max-request-bytes`. With `is_merging`, several writes may share a transaction."""
+    """The limits on one etcd transaction: etcd's `--max-txn-ops` and `--max-request-bytes`.
+
+    If `is_merging` is True, several writes may share a transaction.
+    """
 
     __slots__ = ("is_merging", "operations_max", "request_bytes_max")
 
@@ -42,9 +50,7 @@ class Limits:
         self.is_merging: Final = is_merging
 
     def refusal_of(self, write: GuardedWrite) -> str:
-        """Returns why the write is too large for any transaction and which flag to raise, or an empty string if it
-        fits.
-        """
+        """Returns an error message if the write alone exceeds etcd's limits, or else an empty string."""
         operations = operation_count(write)
         if operations > self.operations_max:
             return (
@@ -61,9 +67,9 @@ class Limits:
 
 
 def take_batch(waiting: list[GuardedWrite], busy: Iterable[int], limits: Limits) -> tuple[list[Chain], Chain]:
-    """Splits the waiting writes into the chains of the next transaction and the rest, and keeps their order.
+    """Chooses the writes for the next transaction. Returns them grouped by session, and the writes that stay queued.
 
-    `busy` holds the lanes that cannot send now.
+    Both results keep the order of `waiting`. `busy` holds the sessions whose writes must not be sent now.
     """
     chains: dict[int, Chain] = {}
     costs: dict[int, int] = {}
@@ -81,7 +87,7 @@ def take_batch(waiting: list[GuardedWrite], busy: Iterable[int], limits: Limits)
         is_first = not chains
         fits = width + max(longest, cost) <= limits.operations_max and size + bytes_more <= limits.request_bytes_max
         if not is_first and not (fits and limits.is_merging):
-            blocked.add(lane)  # I1
+            blocked.add(lane)  # invariant 1
             rest.append(write)
             continue
         chains.setdefault(lane, []).append(write)

@@ -1,12 +1,12 @@
-"""Sends the writes of one event-loop iteration to etcd in few transactions, and retries those that fail.
+"""Sends the writes of one event-loop iteration to etcd in as few transactions as possible, and retries failures.
 
 Invariants:
-1. At most `TRANSACTIONS_MAX` transactions are in flight. Writes that arrive meanwhile share the next one.
-2. A transaction without a response is sent again. Its guards ensure that it is applied at most once.
-3. If etcd rejects one write (no permission, no space), the other chains of the same request do not fail with it.
-4. A write that loses a race fails only the later writes of its session. For that, a flat chain that has failed is sent
-   again nested.
-5. A write counts as not applied only if etcd's error proves that, or its guards still hold after a final error.
+1. At most `TRANSACTIONS_MAX` transactions are in flight. Writes that arrive meanwhile share the next transaction.
+2. A transaction without a response is sent again. Its compares ensure that it is applied at most once.
+3. If etcd rejects one write (no permission, no space), other sessions' writes in the same request do not fail with it.
+4. A write whose compares fail takes down only the later writes of its session. So if a session's writes fail together,
+   they are sent again as nested transactions, which shows how many of them succeed.
+5. A write counts as not applied only if etcd's error proves that, or if its compares still hold after a final error.
 """
 
 from __future__ import annotations
@@ -29,14 +29,20 @@ from zkbridge.types import hex_of
 _log = structlog.get_logger()
 
 TRANSACTIONS_MAX: Final = 4
-"""The limit on transactions in flight. With more, each would hold fewer writes, and etcd's cost is per transaction."""
+"""The limit on transactions in flight to etcd.
+
+A higher limit would spread the writes over more transactions, and etcd's cost grows with the number of transactions.
+"""
 TRANSACTIONS_UNMERGED_MAX: Final = 64
 NESTED_AFTER_LOSS: Final = 100
-"""How many transactions are sent nested at once after a flat chain has failed, since races come in bursts."""
+"""After a conflict, how many transactions nest each session's writes from the start, as conflicts come in bursts.
+
+Nesting costs etcd more, but lets a session's earlier writes succeed when a later write fails.
+"""
 WRITE_DEADLINE_S: Final = 10.0
 """How long a write is retried. ZooKeeper's followers wait equally long for their leader (syncLimit)."""
 ATTEMPT_TIMEOUT_S: Final = 6.0
-"""The timeout of one call. It is a little longer than etcd's own request timeout."""
+"""The timeout of one call to etcd. It is a little longer than etcd's own request timeout."""
 PAUSE_S: Final = 0.05
 LEASE_GONE: Final = "etcdserver: requested lease not found"
 
@@ -49,18 +55,19 @@ _TRANSIENT_ERRORS: Final = frozenset(
         "etcdserver: revision of auth store is old",
     }
 )
-"""Temporary errors after which nothing was applied, so the write is retried.
+"""etcd's temporary errors after which nothing was applied, so the write is retried.
 
-The client has already renewed its token once, but an administrator may make several changes to users and roles in a
-row.
+The etcd client library renews an invalid auth token once by itself. That may not be enough, because an administrator
+may make several changes to users and roles in a row.
 """
 
 
 @final
 class Commits:
-    """Sends the outbox's transactions, each in a task of `group`, and passes etcd's responses back to the outbox.
+    """Sends the writes queued in `outbox` to etcd, and passes etcd's responses back to `outbox`.
 
-    It calls `check_progress` after each response, because an outcome may wait for a revision from the watch.
+    Each transaction runs as a task in `group`. After each response this class calls `check_progress`, because a write's
+    result may have to wait until the etcd watch reports a certain revision.
     """
 
     def __init__(
@@ -124,7 +131,10 @@ class Commits:
         self.schedule()
 
     async def _decide(self, chains: list[Chain], is_flat: bool) -> None:
-        """Sends one transaction, with retries, until the outbox has an outcome for each of its writes."""
+        """Sends one transaction to etcd, with retries, and then records each write's result in the write queue.
+
+        Each item of `chains` is one session's writes. If `is_flat`, a session's writes succeed or fail together.
+        """
         request = encode_batch(chains, is_flat)
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + WRITE_DEADLINE_S
@@ -139,32 +149,35 @@ class Commits:
                 is_refused = error.was_sent and not error.may_have_applied and error.text not in _TRANSIENT_ERRORS
                 if is_refused and len(chains) > 1:
                     for chain in chains:
-                        await self._decide([chain], is_flat)  # I3
+                        await self._decide([chain], is_flat)  # invariant 3
                     return
-                if error.may_have_applied:  # I5
+                if error.may_have_applied:  # invariant 5
                     self._outbox.unanswered(chains)
                 if is_refused or loop.time() > deadline_s or self._is_stopped:
                     _log.error("transaction_failed", reason=error.text, writes=sum(map(len, chains)))
                     for chain in chains:
                         self._outbox.failed(chain, error.text, is_refused)
                     return
-            await asyncio.sleep(PAUSE_S * (1 + random.random()))  # I2
+            await asyncio.sleep(PAUSE_S * (1 + random.random()))  # invariant 2
         await self._settle(chains, answer, is_flat)
 
     async def _settle_no_space(self, chains: list[Chain], is_flat: bool) -> None:
-        """Resolves a quota error, which etcd may return whether or not it has applied the transaction (I5)."""
+        """Finds out which writes were applied after etcd reported that its quota is exceeded (invariant 5).
+
+        etcd may return that error whether or not it has applied the transaction.
+        """
         _log.error("transaction_failed", reason=NoSpace.text, writes=sum(map(len, chains)), hint=HINT_NO_SPACE)
         for chain, is_untouched in zip(chains, await self._are_untouched(chains), strict=True):
             if is_untouched and len(chains) > 1:
-                await self._decide([chain], is_flat)  # I3: etcd still accepts reads and deletes.
+                await self._decide([chain], is_flat)  # invariant 3: etcd still accepts reads and deletes.
             else:
                 self._outbox.failed(chain, NoSpace.text, is_untouched)
 
     async def _are_untouched(self, chains: list[Chain]) -> list[bool]:
-        """Returns for each chain whether it is certain that etcd did not apply it.
+        """Returns, for each session's list of writes, whether etcd has certainly applied none of them.
 
-        Checking the guards of the first link is enough: an applied write breaks its own guards, and no link is applied
-        without the first.
+        It is enough to check that the first write's compares still hold. Applying a write makes its own compares fail,
+        and no later write is applied without the first.
         """
         heads = [chain[0] for chain in chains]
         checks = [[GuardedWrite(head.guards, [], [], 0, head.token)] for head in heads]
@@ -177,7 +190,11 @@ class Commits:
         return [count == 1 or not (head.puts or head.deletes) for head, count in zip(heads, counts, strict=True)]
 
     async def _settle(self, chains: list[Chain], answer: bytes, is_flat: bool) -> None:
-        """Passes etcd's response to the outbox. Flat chains that failed are sent again nested."""
+        """Records the results in etcd's response to a transaction.
+
+        If several writes of one session failed together (`is_flat`), sends them again as nested transactions, so that
+        the writes before the conflicting write can succeed.
+        """
         revision, counts = read_results(chains, answer, is_flat)
         again: list[Chain] = []
         if is_flat and 0 in counts:
@@ -190,7 +207,7 @@ class Commits:
         if again:
             self._check_progress()
             self._nested_count = NESTED_AFTER_LOSS
-            await self._decide(again, is_flat=False)  # I4
+            await self._decide(again, is_flat=False)  # invariant 4
 
     async def _end_lease(self, write: GuardedWrite) -> None:
         """Revokes the lease of a session whose key already marks it as closed, and retries until the lease is gone."""

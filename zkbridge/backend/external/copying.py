@@ -1,10 +1,12 @@
-"""Copies a tree between two stores, each of which is a data directory or an etcd cluster.
+"""Copies a ZooKeeper tree between two stores, each of which is a data directory or an etcd cluster.
 
 Invariants:
-1. The target's format key holds no valid version until the copy is complete, so no server serves a partial tree.
-2. At the end both sides are read again, each at one revision, and compared.
-3. The source is checked before the target is opened, and a source directory before it is opened itself.
-4. Each error states the condition of the target. It suggests deleting the target only if that is marked as unfinished.
+1. The target's schema version key holds no valid version until the copy is complete, so no server serves a partial
+   tree.
+2. At the end, source and target are read again, each at one revision, and compared.
+3. The source is checked before the target is opened. A source directory is checked before a store is started on it.
+4. Each error message says what state the target is in. It suggests deleting the target only if the target is marked as
+   an unfinished copy.
 """
 
 from __future__ import annotations
@@ -41,10 +43,10 @@ BYTES_MAX: Final = 1 << 20
 TIMEOUT_S: Final = 30.0
 _FORMAT: Final = b"format"
 _UNFINISHED: Final = b""
-"""The value of the target's format key during a copy."""
+"""The value of the target's schema version key during a copy. It keeps servers from starting on a partial tree."""
 
 ValueMapper = Callable[[bytes, bytes, int], bytes | None]
-"""Maps a key without its prefix, its value and its lease to the value for the target, or to None to skip the key."""
+"""A function of (key without the prefix, value, lease) that returns the value to copy, or None to skip the key."""
 Report = Callable[[str], None]
 
 
@@ -70,7 +72,7 @@ class TreeLocation:
         return str(self._directory) if self._directory is not None else ",".join(self._endpoints)
 
     async def check_source(self) -> None:
-        """Raises BackendError if this is a data directory that cannot be opened without other members."""
+        """Raises BackendError if this location is a data directory that is unreadable or belongs to an ensemble."""
         if self._directory is None:
             return
         try:
@@ -108,8 +110,8 @@ class TreeLocation:
 async def copy_tree(
     source: TreeLocation, target: TreeLocation, map_value: ValueMapper, final_format: bytes, report: Report
 ) -> None:
-    """Copies the tree and verifies the copy. Passes progress messages to `report`. Raises BackendError (I4)."""
-    await source.check_source()  # I3
+    """Copies the tree and verifies the copy. Passes progress messages to `report`. Raises BackendError."""
+    await source.check_source()  # invariant 3
     try:
         async with source.open() as source_client:
             old_revision = await _check_tree(source_client, source, final_format)
@@ -125,7 +127,7 @@ async def copy_tree(
 
 
 async def _check_tree(source_client: Client, source: TreeLocation, final_format: bytes) -> int:
-    """Returns the source's revision. Raises BackendError unless it holds a complete tree that no server is serving."""
+    """Returns the source's revision. Raises BackendError unless the source holds a complete tree that is not in use."""
     try:
         found = await source_client.get(source.prefix + _FORMAT)
         bridges = await read_live_bridges(source_client, source.prefix, TIMEOUT_S)
@@ -181,7 +183,10 @@ async def _copy_and_compare(
 
 
 async def _mark_complete(target_client: Client, target: TreeLocation, final_format: bytes) -> int:
-    """Marks the copy as complete and returns the target's revision. A failed put is read back."""
+    """Marks the copy as complete and returns the target's revision.
+
+    If the put of that mark returns an error, reads the key to see whether the put was applied anyway.
+    """
     key = target.prefix + _FORMAT
     try:
         return (await target_client.put(key, final_format)).header.revision

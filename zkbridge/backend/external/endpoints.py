@@ -1,7 +1,7 @@
 """Checks each new connection to etcd, and records what is wrong with each endpoint.
 
-A connection is used only if its member has a leader, is not a learner and runs a supported version (`versions`). A
-server also needs responses to a watch's progress requests, which the commands do not.
+A connection is used only if the etcd member has a leader, is not a learner and runs a supported version (`versions`). A
+zkbridge server also requires the member to answer a watch's progress requests. The command-line tools do not.
 """
 
 from __future__ import annotations
@@ -21,10 +21,12 @@ from zkbridge.backend.interface import BackendError
 _log = structlog.get_logger()
 
 REFUSAL_DELAY_S: Final = 1.5
-"""How long all endpoints must stay unsupported before a start is refused. One address may lead to several members, of
-which only some are upgraded."""
+"""How long all etcd endpoints must stay unsupported before the server refuses to start.
+
+The server waits because one address may lead to several etcd members, of which only some are upgraded.
+"""
 CONNECT_TIMEOUT_S: Final = 10.0
-"""How long a command waits for a usable endpoint."""
+"""How long a command-line tool, such as `copy`, waits for a usable etcd endpoint."""
 NO_PROGRESS: Final = (
     "it does not answer a watch's progress requests, which `sync` depends on; etcd's grpc-proxy discards them: give "
     "--etcd-endpoints the members' own addresses, or those of a TCP proxy such as `etcd gateway`"
@@ -37,7 +39,7 @@ _UNAVAILABLE: Final = 14
 
 
 class Endpoints(EndpointCheck):
-    """Checks the etcd version of each endpoint. `failures` and `warnings` hold the latest problem of each."""
+    """Checks each endpoint's etcd version. `failures` and `warnings` map an endpoint to its latest problem."""
 
     def __init__(self, names: Sequence[str]) -> None:
         self._names: Final = tuple(dict.fromkeys(names))
@@ -74,16 +76,17 @@ class Endpoints(EndpointCheck):
             self._chosen = endpoint
 
     def check_supported(self) -> None:
-        """Raises BackendError if waiting is useless, because every endpoint is unsupported."""
+        """Raises BackendError if every endpoint has proved to be unsupported, so that retrying is pointless."""
         before_s = asyncio.get_running_loop().time() - REFUSAL_DELAY_S
         refused = [name for name, (_, since_s) in self._refusals.items() if since_s <= before_s]
         if refused and len(refused) == len(self._names):
             raise BackendError(self.explain(None))
 
     def explain(self, error: EtcdError | None) -> str:
-        """Returns why etcd is unavailable: the last call's error, or each endpoint's problem if none is connected.
+        """Returns a message that says why etcd is unavailable.
 
-        `error` is None if the last call got no response.
+        If an endpoint is connected, the message gives `error`, which is the last call's error or None after a timeout.
+        Otherwise the message lists each endpoint's problem.
         """
         if self._chosen or not self._names:
             is_timeout = error is None or error.code == _DEADLINE_EXCEEDED
@@ -95,7 +98,10 @@ class Endpoints(EndpointCheck):
 
 @final
 class BridgeEndpoints(Endpoints):
-    """A server's endpoint check, which also tests progress requests with a watch on `key` and logs new problems."""
+    """The check that a server runs on each etcd endpoint, logging each new problem.
+
+    Besides the version, it tests that the endpoint answers a progress request for a watch on `key`.
+    """
 
     def __init__(self, names: Sequence[str], key: bytes) -> None:
         super().__init__(names)
@@ -148,7 +154,7 @@ def connect_checked(
 async def open_cluster(
     names: Sequence[str], login: tuple[str, str], certificates: tuple[str, str, str] | None, timeout_s: float
 ) -> AsyncIterator[Client]:
-    """Yields a connected etcd client for a command. Raises BackendError if no endpoint is usable.
+    """Yields a connected etcd client for a command-line tool. Raises BackendError if no endpoint is usable.
 
     On exit it writes the problems of individual endpoints to stderr.
     """

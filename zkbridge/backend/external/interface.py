@@ -1,19 +1,20 @@
-"""The abstract store of the external mode. It has many writers, so each write names the state that it was planned on.
+"""The interface to an external etcd. Many servers write to it, so each write is conditional on the keys that it read.
 
-    guards: n/a at 17, c/a at 38, n/a/b at 0      put c/a, put n/a/b
-    each key has exactly that mod_revision        the transaction is applied, in one revision
-    any key has another one                       it has no effect: `write_refused` with REFUSED_RACE
+A write's conditions are its guards. A guard is a key and the mod_revision that this server last saw for the key, or 0
+if the key was absent. So one compare checks both presence and age. A guard never uses the server's zxid, because the
+zxid also advances past events that a faulty watch has lost.
 
-A guard is a key with the mod_revision that the replica holds for it, or 0 if the key is absent. So one compare checks
-both presence and age. A guard never refers to the replica's zxid, which also advances past events that a faulty watch
-has lost. A lane is a sequence of writes that must stay in order, normally those of one session.
+    every guarded key has that mod_revision    the transaction is applied, in one revision
+    any guarded key has another one            it has no effect: `write_refused` is called with REFUSED_RACE
+
+A lane is a sequence of writes that must stay in order, normally the writes of one session.
 
 Invariants:
-1. The writes of one lane are applied in submission order. If one is refused, so are all later ones.
-2. Undecided writes are disjoint: none writes a key that another one writes or guards, except for a key that only an
-   older one guards. The committer ensures this, so several writes may share one revision.
-3. `write_refused` is called only after the sink has received the revision at which the write failed. So a new plan sees
-   the conflicting change.
+1. The writes of one lane are applied in submission order. If one write is refused, so are all later writes of the lane.
+2. No two writes in flight change the same key, and no write guards a key that an older write in flight changes. The
+   caller ensures this, so several writes may share one revision.
+3. `write_refused` is called only after the server has received the revision at which the write failed. So the retried
+   request sees the conflicting change.
 """
 
 from abc import ABC, abstractmethod
@@ -24,24 +25,24 @@ from mypy_extensions import mypyc_attr
 from zkbridge.backend.interface import Backend, RevisionSink, WriteToken
 
 REFUSED_RACE: Final = "race"
-"""A write was refused because one of its guards did not hold."""
+"""The reason given for a write that failed because a key that it depends on had changed in etcd."""
 REFUSED_BEHIND: Final = "behind"
-"""A write was refused because an earlier write of its lane failed. Its own guards were not compared."""
+"""The reason given for a write that was not attempted because an earlier write of its session failed."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class ViewToken(WriteToken):
-    """Receives the result of a read-only transaction that checks whether a reply came from a current replica."""
+    """Receives the result of a read-only etcd transaction that checks that a reply was computed from current data."""
 
     __slots__ = ()
 
     @abstractmethod
     def view_held(self) -> None:
-        """Called if all guards held at some time after the check was submitted, so the reply is correct."""
+        """Called if etcd found all keys read for the reply unchanged, so the reply may be sent."""
 
     @abstractmethod
     def view_changed(self) -> None:
-        """Called if a guard failed. By then the sink has received the revision at which it failed."""
+        """Called if a key read for the reply has changed. By then this server has applied that change."""
 
     @abstractmethod
     def view_lost(self, reason: str, is_refused: bool) -> None:
@@ -50,12 +51,14 @@ class ViewToken(WriteToken):
 
 @final
 class GuardedWrite:
-    """A conditional write. With a `ViewToken` and no operations, it only checks its guards.
+    """A write that etcd applies only if each key in `guards` still has the given mod_revision.
 
-    Writes with `lane` 0 are unordered. `order` is the submission number, which the store assigns.
-
-    `ends_lease` closes a session that has too many keys for one transaction. That lease is revoked after the write, and
-    the write counts as applied once the lease's keys are deleted. The sink receives both revisions with their events.
+    - With a `ViewToken` and no puts or deletes, it is a read-only check of `guards`.
+    - Writes with the same `lane`, normally a session id, stay in order. Writes with lane 0 are unordered.
+    - `order` is the submission number, which the backend assigns.
+    - `ends_lease`, if not 0, is a lease to revoke after the write. This closes a session that has too many keys for one
+      transaction. The write counts as applied once the lease's keys are deleted, and the server receives both revisions
+      as events.
     """
 
     __slots__ = ("deletes", "ends_lease", "guards", "is_doubtful", "lane", "order", "puts", "token")
@@ -100,7 +103,10 @@ class GuardedWrite:
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class ExternalStoreListener(ABC):
-    """Receives the notifications that only an `ExternalBackend` sends. The rules of `RevisionSink` apply."""
+    """Receives notifications about an external etcd: whether it is reachable, and which servers are running on it.
+
+    The backend calls these methods synchronously on the event loop. An exception from a method stops the backend.
+    """
 
     __slots__ = ()
 
@@ -113,38 +119,42 @@ class ExternalStoreListener(ABC):
 
     @abstractmethod
     def bridges_changed(self, live: frozenset[str]) -> None:
-        """Reports the names of all running servers of this tree, whenever that set changes."""
+        """Reports the names of all running servers that serve this tree, whenever that set changes."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class ExternalBackend(Backend):
-    """A store that several servers write to concurrently, using guarded writes."""
+    """A store that several servers write to concurrently, using compare-and-swap transactions."""
 
     __slots__ = ()
 
     @property
     @abstractmethod
     def operations_max(self) -> int:
-        """The limit on the keys that one write may change, and on its guards. It is at least 15."""
+        """The maximum number of keys that one write may change, and also that it may compare. It is at least 15."""
 
     @abstractmethod
     def subscribe(self, sink: RevisionSink, listener: ExternalStoreListener, prefix: bytes) -> int:
-        """Reports every later revision, with the events of the keys under the prefix. Returns the current revision."""
+        """Registers the listeners, and returns the current revision.
+
+        `sink` receives every later revision, with the events of the keys under `prefix`.
+        """
 
     @abstractmethod
     async def claim_name(self) -> int:
-        """Reserves and returns a number from 1 to `BRIDGES_MAX` that no other server of this tree has.
+        """Reserves and returns a number from 1 to `BRIDGES_MAX` that no other server on this tree has.
 
-        This server keeps it until it stops. From now on the listener receives `bridges_changed`.
+        This server keeps the number until it stops. After this call, the listener is notified whenever the set of
+        running servers changes.
         """
 
     @abstractmethod
     def submit(self, write: GuardedWrite) -> None:
-        """Submits one write, whose outcome the sink receives later. No key may occur twice in it."""
+        """Submits one write, in which no key may occur twice. The `RevisionSink` later receives the result."""
 
     @abstractmethod
     def reload(self, reason: str) -> None:
-        """Reads all keys again and passes them to the sink, because the replica may have missed events.
+        """Reads all keys again and passes them to the `RevisionSink`, because watch events may have been missed.
 
-        Until `state_replaced` the sink receives no revision, no write is sent and no barrier is reached.
+        Until the reload ends, no revision is delivered, no write is sent and no linearizable read completes.
         """

@@ -26,8 +26,9 @@ RETRY_PAUSE_S: Final = 0.2
 RENEWAL_PAUSE_S: Final = 4.0
 RENEWAL_TIMEOUT_S: Final = 10.0
 RENEWALS_MAX: Final = 500
-"""The number of leases in one batch of renewals, which succeeds or is retried as a whole. An etcd follower forwards
-each renewal to its leader, so thousands would take seconds.
+"""The maximum number of leases in one batch of renewals. A batch succeeds or is retried as a whole.
+
+An etcd follower forwards each renewal to its leader, so a batch of thousands would take seconds.
 """
 REVOKES_AT_ONCE: Final = 16
 STOP_TIMEOUT_S: Final = 1.0
@@ -36,7 +37,7 @@ _EXISTS: Final = "etcdserver: lease already exists"
 
 @final
 class Leases:
-    """Runs grants and revocations as tasks of `group`, and renews leases in batches."""
+    """Grants and revokes etcd leases in background tasks of `group`, and renews leases in batches."""
 
     def __init__(self, client: Client, outbox: Outbox, commits: Commits, group: asyncio.TaskGroup) -> None:
         self._client: Final = client
@@ -52,7 +53,7 @@ class Leases:
         self._calls: Final[set[asyncio.Task[None]]] = set()
 
     def grant(self, lease_id: int, ttl_s: int) -> None:
-        """Starts to grant a lease, and holds back its session's writes until that has finished (I1)."""
+        """Starts to grant a session's lease, and holds back the session's writes until the grant has finished."""
         self._outbox.hold(lease_id)
         self._begin(self._grant(lease_id, ttl_s), "grant lease")
 
@@ -62,7 +63,10 @@ class Leases:
         self._begin(self._revoke(lease_id), "revoke lease")
 
     async def stop(self) -> None:
-        """Cancels the grants and revocations that do not end within `STOP_TIMEOUT_S`; those leases expire."""
+        """Waits up to `STOP_TIMEOUT_S` for the grants and revocations in flight, and cancels the rest.
+
+        A lease that is left behind expires by itself.
+        """
         if self._calls:
             await asyncio.wait(self._calls, timeout=STOP_TIMEOUT_S)
         for call in self._calls:
@@ -74,7 +78,7 @@ class Leases:
         task.add_done_callback(self._calls.discard)
 
     def renew(self, lease_ids: Sequence[int]) -> None:
-        """Schedules the renewal of those leases that were not renewed within `RENEWAL_PAUSE_S` (I2)."""
+        """Schedules these leases for renewal, except for leases that were renewed in the last `RENEWAL_PAUSE_S`."""
         now_s = asyncio.get_running_loop().time()
         for lease_id in lease_ids:
             if now_s - self._renewed_s.get(lease_id, 0.0) >= RENEWAL_PAUSE_S:
@@ -112,9 +116,9 @@ class Leases:
         self._record_renewal(due, now_s)
 
     def _record_renewal(self, lease_ids: Iterable[int], now_s: float) -> None:
-        """Records the time of a renewal, and discards records older than `RENEWAL_PAUSE_S`.
+        """Records when these leases were renewed, and discards all records older than `RENEWAL_PAUSE_S`.
 
-        That also removes leases that were never granted or whose sessions have ended.
+        Discarding by age also clears the records of leases that were never granted or whose sessions have ended.
         """
         renewed_s = self._renewed_s
         for lease_id in lease_ids:

@@ -1,15 +1,16 @@
-"""Encodes a batch of writes as etcd's `TxnRequest` and decodes the response. Pure.
+"""Encodes a batch of writes as etcd's `TxnRequest` and decodes the response. The module does no I/O.
 
 This code replaces the protobuf library, which takes three times as long. The fields are in `proto/etcd/rpc.proto`, and
-each is encoded as its tag, its length as a varint, and its bytes. A chain (see `batches`) is encoded like this:
+each is encoded as its tag, its length as a varint, and its bytes. The writes of one session form a chain, which is
+encoded like this:
 
     one chain         the transaction itself
     several chains    a transaction without compares that has a nested transaction for each chain
     a flat chain      all compares and operations of its writes together, so that all or none are applied
     a nested chain    each write inside the success branch of the previous one, which costs etcd a tenth more
 
-Invariant: a transaction that only checks guards still contains a linearizable read. etcd treats a transaction without
-operations as serializable, so a lagging member could answer it.
+Invariant: a transaction that only needs its compares still contains a linearizable read. etcd treats a transaction
+without operations as serializable, so a lagging member could answer it.
 """
 
 from typing import Final, final
@@ -21,7 +22,10 @@ from zkbridge.backend.external.interface import GuardedWrite
 _COMPARE: Final = b"\x0a"
 _SUCCESS: Final = b"\x12"
 _IS_EXACT: Final = b"\x10\x02\x1a"
-"""The start of a compare `mod_revision == ...`, up to the tag of its key. etcd compares an absent key as 0."""
+"""The first bytes of an encoded etcd compare `mod_revision == N`, up to and including the tag of the key field.
+
+etcd treats the mod_revision of an absent key as 0.
+"""
 _MOD_REVISION: Final = b"\x30"
 _OP_RANGE: Final = b"\x0a"
 _OP_PUT: Final = b"\x12"
@@ -42,9 +46,9 @@ _HAS_LENGTH: Final = 0x02
 
 @final
 class _Message:
-    """A protobuf message that is built backwards.
+    """A protobuf message that is built from its last byte to its first.
 
-    So each field's length is known when its tag is written, and the bytes are copied only once, in `encode`.
+    In that order each field's length is known when its tag is written, so the bytes are copied only once, in `encode`.
     """
 
     __slots__ = ("parts", "size")
@@ -59,7 +63,10 @@ class _Message:
         self.size += len(part)
 
     def begin(self, tag: bytes, end: int) -> None:
-        """Makes the bytes added since the size was `end` one field, by prepending this tag and their length."""
+        """Wraps the most recently added bytes in a field, by prepending `tag` and their length.
+
+        `end` is the message's size before those bytes were added.
+        """
         length = encode_varint(self.size - end)
         self.parts.append(length)
         self.parts.append(tag)
@@ -78,7 +85,10 @@ class _Message:
 
 
 def encode_batch(chains: list[Chain], is_flat: bool) -> bytes:
-    """Returns the serialized `TxnRequest` for these chains. `read_results` decodes the response."""
+    """Returns the serialized `TxnRequest` for a batch, in which each item of `chains` is one session's writes.
+
+    If `is_flat`, a session's writes succeed or fail together. Otherwise each write is nested in the previous write.
+    """
     message = _Message()
     if len(chains) == 1:
         _add_chain(message, chains[0], is_flat)
@@ -92,7 +102,10 @@ def encode_batch(chains: list[Chain], is_flat: bool) -> bytes:
 
 
 def _add_chain(message: _Message, chain: Chain, is_flat: bool) -> None:
-    """Prepends a chain, from its last write to its first. Protobuf allows compares and operations to be interleaved."""
+    """Prepends one session's writes to the message, starting with the last write.
+
+    Each write adds its own compares and operations, since protobuf allows repeated fields to be interleaved.
+    """
     guards = _new_guards(chain)
     end = message.size
     for index in range(len(chain) - 1, -1, -1):
@@ -135,7 +148,10 @@ def _add_compares(message: _Message, guards: list[tuple[bytes, int]]) -> None:
 
 
 def _new_guards(chain: Chain) -> list[list[tuple[bytes, int]]]:
-    """Returns each write's guards without those of earlier writes, since etcd evaluates all compares on one state."""
+    """Returns the (key, mod_revision) compares of each write, omitting any compare that an earlier write already has.
+
+    A repeated compare is redundant, because etcd evaluates all compares against the state before the transaction.
+    """
     if len(chain) == 1:
         return [chain[0].guards]
     known: dict[bytes, int] = {}
@@ -155,7 +171,7 @@ def _new_guards(chain: Chain) -> list[list[tuple[bytes, int]]]:
 
 
 def read_results(chains: list[Chain], answer: bytes, is_flat: bool) -> tuple[int, list[int]]:
-    """Decodes a `TxnResponse` into its revision and, for each chain, the number of writes that were applied."""
+    """Decodes a `TxnResponse` into its revision and, for each session's list of writes, how many were applied."""
     revision = 0
     counts: list[int] = []
     at, end = 0, len(answer)
@@ -175,9 +191,9 @@ def read_results(chains: list[Chain], answer: bytes, is_flat: bool) -> tuple[int
 
 
 def _applied_count(answer: bytes, at: int, end: int, link_count: int, is_flat: bool) -> int:
-    """Returns how many writes of a chain were applied, according to the response in `answer[at:end]`.
+    """Returns how many of one session's `link_count` writes were applied, according to `answer[at:end]`.
 
-    A nested write is the last operation of the previous one.
+    Unless `is_flat`, the response to each write is nested as the last item in the response to the previous write.
     """
     has_succeeded = False
     last = 0

@@ -1,11 +1,11 @@
-"""Gives each server of a tree a unique name, and tracks which servers are running.
+"""Gives each server that shares a tree in etcd a unique name, and tracks which of these servers are running.
 
-A name is a number. It is stored as a key under the server's own lease.
+A name is a number. It is stored as an etcd key that is attached to the server's own lease.
 
 Invariants:
-1. A name's key is put only if it does not exist, so no two servers have the same name.
-2. A server whose lease has expired, for example during a partition, reclaims its name. It stops if another has taken
-   it.
+1. A name's key is put only if the key does not exist, so no two servers have the same name.
+2. A server whose lease has expired, for example during a partition, claims the same name again. The server stops if
+   another server has taken that name.
 """
 
 from __future__ import annotations
@@ -26,7 +26,10 @@ from zkbridge.backend.interface import BRIDGES_MAX, BackendError, is_bridge_name
 _log = structlog.get_logger()
 
 BRIDGE_LEASE_S: Final = 10
-"""The TTL of a server's name. This long after a server dies, the others begin to time out its sessions."""
+"""The TTL of the etcd lease that shows that a server is alive.
+
+This long after a server dies, the surviving servers begin to time out the dead server's sessions.
+"""
 POLL_INTERVAL_S: Final = 2.0
 TIMEOUT_S: Final = 3.0
 _KIND: Final = b"b"
@@ -42,7 +45,7 @@ async def read_live_bridges(client: Client, prefix: bytes, timeout_s: float) -> 
 
 @final
 class Names:
-    """Claims and renews this server's name, and reports the running servers to the listener."""
+    """Registers this server in etcd under a unique number (its name), and reports which servers are running."""
 
     def __init__(self, client: Client, prefix: bytes, listener: ExternalStoreListener) -> None:
         self._client: Final = client
@@ -55,7 +58,7 @@ class Names:
         self._live: frozenset[str] = frozenset()
 
     async def claim(self) -> int:
-        """Claims a free name, and retries until etcd responds. Raises BackendError if all names are taken."""
+        """Claims an unused server number, retrying until etcd responds. Raises BackendError if all are taken."""
         while True:
             try:
                 taken = {int(name) for name in await self._read_live()}
@@ -73,7 +76,7 @@ class Names:
             await asyncio.sleep(random.random())
 
     async def serve(self) -> None:
-        """Renews the claimed name and polls for the running servers, until this server leaves."""
+        """Keeps this server's registration in etcd alive and polls for the running servers, until `leave` is called."""
         try:
             while True:
                 await asyncio.sleep(POLL_INTERVAL_S)
@@ -89,7 +92,7 @@ class Names:
                         raise BackendError(
                             f"bridge {self._name} had no contact with etcd for over {BRIDGE_LEASE_S} s, and another "
                             "bridge has taken its name; restart it"
-                        )  # I2
+                        )  # invariant 2
                     self._report_live(live | {str(self._name)})
                 except (EtcdError, TimeoutError) as error:
                     _log.warning("bridge_name_not_renewed", reason=str(error) or "no answer in time")
@@ -97,9 +100,9 @@ class Names:
             self._renewals.close()
 
     async def _put_name(self) -> bool:
-        """Puts the name's key, and returns False if another server has it (I1).
+        """Puts the etcd key that reserves this server's number. Returns False if another server has that number.
 
-        If the key exists, its lease shows whether an earlier attempt of this server put it.
+        If the key already exists, its lease shows whether this server put it in an earlier attempt.
         """
         if not self._lease_id:
             self._lease_id = (await self._client.lease_grant(BRIDGE_LEASE_S, timeout_s=TIMEOUT_S)).ID
@@ -120,7 +123,7 @@ class Names:
             self._listener.bridges_changed(live)
 
     async def leave(self) -> None:
-        """Releases the name at once, so that the other servers need not wait for its lease to expire."""
+        """Removes this server's registration from etcd, so that other servers need not wait for its lease to expire."""
         self._is_leaving = True
         if self._lease_id:
             try:

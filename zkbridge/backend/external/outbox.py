@@ -1,19 +1,21 @@
-"""Tracks each write to etcd from its submission to its outcome. Pure: `commits` does the sending.
+"""Tracks each write to etcd from its submission to its result. It does no I/O: `commits` sends the transactions.
 
-    submit -> waiting --take--> in flight --answered--> applied: delivered with its revision
-                 ^                                      lost a race: refused, with the later writes of its lane
+A lane is a sequence of writes that must stay in order, normally the writes of one session.
+
+    submit -> waiting --take--> in flight --answered--> applied: reported with its revision
+                 ^                                      conflict: refused, with the later writes of its lane
                  hold, release: pause a lane  --failed--> dropped
 
 Invariants:
 1. A lane has at most one transaction in flight.
-2. After a write loses a race, its lane is paused until the sink has received the conflicting revision. Then that write
-   and all later ones of the lane are refused.
-3. A write that got no response is doubtful, and is sent again. If the retry is applied, the write has succeeded. If the
-   retry loses, it may have lost to the first attempt, so the write is dropped with an unknown outcome.
-4. The writes that wait behind one with an unknown outcome are not sent, because a client's later write must not be
-   applied without its earlier one. They are refused, and planned again if the client is still connected.
-5. Nothing is sent during a reload, because no reply can be computed for a write that the reloaded state already
-   contains.
+2. After a write's compares fail, its lane is paused until this server has applied the conflicting revision. Then that
+   write and all later writes of the lane are refused.
+3. A write that got no response is sent again. If the retry is applied, the write has succeeded. If the retry's compares
+   fail, the first attempt may be the cause, so the write is dropped with an unknown outcome.
+4. The writes queued behind a write with an unknown outcome are not sent, because a client's later write must not be
+   applied without its earlier write. They are refused, and their requests are retried if the client is still connected.
+5. Nothing is sent while the tree is reloaded, because no reply can be computed for a write that the reloaded tree
+   already includes.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -27,7 +29,7 @@ from zkbridge.backend.interface import RevisionSink, WriteToken
 
 @final
 class _Lost(RevisionWaiter):
-    """Refuses the writes that lost a race, once the sink has received the conflicting revision."""
+    """Reports writes whose compares failed as refused, once this server has applied the conflicting revision."""
 
     __slots__ = ("_outbox", "_writes")
 
@@ -41,7 +43,7 @@ class _Lost(RevisionWaiter):
 
 @final
 class _Ended(RevisionWaiter):
-    """Reports a session's close as applied, once the sink has received the deletion of its lease's keys."""
+    """Reports that a session was closed, once this server has applied the revision that revoked the session's lease."""
 
     __slots__ = ("_sink", "_token")
 
@@ -55,9 +57,10 @@ class _Ended(RevisionWaiter):
 
 @final
 class Outbox:
-    """Queues writes, hands them out as transactions and reports their outcomes to the sink.
+    """Queues writes for etcd, groups them into transactions, and reports their results to the listener `sink`.
 
-    `problems` collects errors that the caller must log. `reload` is `ExternalBackend.reload`.
+    `problems` collects error messages that the caller must log. `reload` is called to reload the tree if the etcd watch
+    has skipped a revision.
     """
 
     def __init__(self, sink: RevisionSink, arrivals: Arrivals, limits: Limits, reload: Callable[[str], None]) -> None:
@@ -79,22 +82,22 @@ class Outbox:
         self._waiting.append(write)
 
     def hold(self, lane: int) -> None:
-        """Pauses a lane, so that none of its writes is sent until `release`."""
+        """Holds back the writes of one session (`lane` is the session id) until `release` is called."""
         self._busy.add(lane)
 
     def release(self, lane: int) -> None:
-        """Resumes a lane that `hold` has paused."""
+        """Lets the writes of one session be sent again after `hold`. `lane` is the session id."""
         self._busy.discard(lane)
 
     # Sending, and outcomes
 
     def take(self) -> list[Chain]:
-        """Returns the chains of the next transaction, or an empty list if nothing can be sent now.
+        """Returns the writes for the next transaction, grouped by session, or an empty list if none can be sent now.
 
-        The caller must later pass each chain to `answered` or `failed`.
+        The caller must later pass each group to `answered` or `failed`.
         """
         if not self._arrivals.has_history:
-            return []  # I5
+            return []  # invariant 5
         chains, self._waiting = take_batch(self._waiting, self._busy, self._limits)
         while len(chains) == 1 and (reason := self._limits.refusal_of(chains[0][0])):
             self.problems.append(reason)
@@ -102,21 +105,24 @@ class Outbox:
             chains, self._waiting = take_batch(self._waiting, self._busy, self._limits)
         for chain in chains:
             if chain[0].lane:
-                self._busy.add(chain[0].lane)  # I1
+                self._busy.add(chain[0].lane)  # invariant 1
             for write in chain:
                 self._arrivals.sent(_keys_of(write))
         return chains
 
     def unanswered(self, chains: list[Chain]) -> None:
-        """Marks the writes of a transaction that got no response as doubtful. The caller may send them again (I3)."""
+        """Records that these writes got no response from etcd, so they may have been applied (invariant 3).
+
+        The caller may send the writes again.
+        """
         for chain in chains:
             for write in chain:
                 write.mark_outcome_unknown()
 
     def answered(self, chains: list[Chain], counts: Sequence[int], revision: int) -> Chain:
-        """Processes etcd's response, in which `counts` is the number of applied writes of each chain.
+        """Processes etcd's response to a transaction. `counts[i]` is how many writes of `chains[i]` were applied.
 
-        Returns the applied writes whose leases the caller must now revoke.
+        Returns the applied writes that close a session by revoking its lease. The caller must now revoke those leases.
         """
         applied: Chain = []
         for chain, count in zip(chains, counts, strict=True):
@@ -147,24 +153,26 @@ class Outbox:
         return ending
 
     def overtaken(self, tokens: Sequence[WriteToken]) -> None:
-        """Drops writes that were applied, but whose replies cannot be computed because the replica is already past
-        them.
+        """Reports an unknown outcome for applied writes whose revision the in-memory tree has already passed.
+
+        The replies to such writes can no longer be computed, for example after the tree was reloaded.
         """
         for token in tokens:
             self._sink.write_dropped(token, "the tree was reloaded", had_no_effect=False)
 
     def lease_ended(self, write: GuardedWrite, revision: int) -> None:
-        """Records that the revocation of the write's lease made this revision. The write is complete once the sink has
-        it.
+        """Records that the lease of the session that `write` closes was revoked at `revision`.
+
+        The write is reported as applied once this server has applied that revision.
         """
         self._arrivals.wait(revision, _Ended(self._sink, write.token))
         self._arrivals.deliver()
 
     def failed(self, chain: Chain, reason: str, is_refused: bool) -> None:
-        """Drops a chain that etcd rejected (`is_refused`) or did not respond to.
+        """Reports failure for one session's writes, which etcd rejected (`is_refused`) or did not respond to.
 
-        Without a response the outcome counts as unknown, even if the chain was never sent. Otherwise the client's next
-        write would be applied without this one as soon as etcd recovers (I4).
+        Without a response the outcome counts as unknown, even if the writes were never sent. Otherwise the client's
+        next write would be applied without these writes as soon as etcd recovers (invariant 4).
         """
         self._busy.discard(chain[0].lane)
         if chain[0].is_doubtful or not is_refused:
@@ -176,7 +184,7 @@ class Outbox:
         self._arrivals.deliver()
 
     def drop_lane(self, lane: int, reason: str) -> None:
-        """Drops all waiting writes of one lane without sending them."""
+        """Fails all queued writes of one session without sending them. `lane` is the session id."""
         self._drop(self._take_waiting(lane), reason, had_no_effect=True)
 
     def drop_all(self, reason: str) -> None:
@@ -185,11 +193,12 @@ class Outbox:
         self._drop(dropped, reason, had_no_effect=True)
 
     def refuse(self, lost: Chain, revision: int) -> None:
-        """Refuses a write that lost a race and the later writes of its lane. The sink already has the conflicting
-        change.
+        """Reports a write whose compares failed, and all later writes of its session, as refused.
+
+        This server has already applied the conflicting change, so the requests can be retried.
         """
         lane = lost[0].lane
-        if lane:  # I2
+        if lane:  # invariant 2
             lost += self._take_waiting(lane)
             self._busy.discard(lane)
         self._refuse_behind(lost[1:], revision)
@@ -200,26 +209,26 @@ class Outbox:
             self._sink.write_refused(token, REFUSED_RACE, revision)
 
     def _refuse_behind(self, writes: Chain, revision: int) -> None:
-        """Refuses the writes that follow a failed one, in reverse order.
+        """Reports the writes that were queued behind a failed write as refused, the newest write first.
 
-        So when the first is planned again, the others can follow at once. A `ViewToken` has no lane and is never among
-        them.
+        With this order, all later requests are ready to be retried by the time that the oldest request is retried.
+        Read-only checks (`ViewToken`) are unordered, so `writes` never includes any.
         """
         for write in reversed(writes):
             self._sink.write_refused(write.token, REFUSED_BEHIND, revision)
 
     def _take_waiting(self, lane: int) -> Chain:
-        """Removes and returns the waiting writes of one lane."""
+        """Removes and returns the queued writes of one session. `lane` is the session id."""
         taken = [write for write in self._waiting if write.lane == lane]
         self._waiting = [write for write in self._waiting if write.lane != lane]
         return taken
 
     def _lose(self, lost: Chain, revision: int) -> None:
-        """Handles the rest of a chain whose first write has lost a race."""
+        """Handles a write whose compares failed, `lost[0]`, and the same session's later writes in that transaction."""
         first = lost[0]
         if isinstance(first.token, ViewToken):
             self._arrivals.wait(revision, _Lost(self, lost))
-        elif first.is_doubtful:  # I3
+        elif first.is_doubtful:  # invariant 3
             reason = "etcd did not answer, and then the keys had changed"
             self._busy.discard(first.lane)
             self._drop_undecided(lost, reason)
@@ -227,10 +236,10 @@ class Outbox:
             self._arrivals.wait(revision, _Lost(self, lost))
 
     def _drop_undecided(self, writes: Chain, reason: str) -> None:
-        """Drops writes whose outcome is unknown, and refuses the writes that wait behind them in their lane."""
+        """Reports an unknown outcome for these writes, and refuses the writes that their session has queued since."""
         self._drop(writes, reason, had_no_effect=False)
         lane = writes[0].lane
-        if lane:  # I4
+        if lane:  # invariant 4
             self._refuse_behind(self._take_waiting(lane), self._arrivals.delivered)
 
     def _drop(self, writes: Chain, reason: str, had_no_effect: bool) -> None:
@@ -242,7 +251,7 @@ class Outbox:
 
 
 def _keys_of(write: GuardedWrite) -> Iterable[bytes]:
-    """Returns the keys whose watch events must be held back until this write is decided."""
+    """Returns the keys whose watch events must be held back until etcd has responded to this write."""
     if write.ends_lease:
         return ()
     return [key for key, _, _ in write.puts] + write.deletes

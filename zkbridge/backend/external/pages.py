@@ -1,4 +1,4 @@
-"""Reads keys page by page from a cluster that may limit the size of a response, as etcdcore does."""
+"""Reads keys from etcd page by page. Pages shrink if the cluster limits the size of a response, which etcdcore does."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -14,7 +14,7 @@ from zkbridge.backend.interface import BackendError, RevisionGone, StoreEvent
 _log = structlog.get_logger()
 
 PAGE_BYTES: Final = 4 << 20
-"""The target size of one page of the tree. The number of keys in a page adapts to it."""
+"""The target size in bytes of one page of keys read from etcd. The number of keys requested is adjusted to reach it."""
 PAGE_KEYS_MIN: Final = 16
 LOAD_LOG_INTERVAL_S: Final = 2.0
 """The interval between the log lines that report the progress of a long load."""

@@ -1,6 +1,7 @@
-"""Runs the one watch on the tree's prefix, and feeds its revisions to `Arrivals`.
+"""Runs the server's single etcd watch on the tree's key prefix, and queues the reported revisions in `Arrivals`.
 
-Invariant: a waiter for a revision without events under the prefix is released by a progress notification.
+A revision that changes only keys outside the prefix produces no watch event. If the server waits for such a revision,
+this module requests a progress notification.
 """
 
 import asyncio
@@ -19,10 +20,16 @@ _log = structlog.get_logger()
 
 REFUSED_RETRY_S: Final = 1.0
 PROGRESS_DELAY_S: Final = 0.002
-"""The delay before progress is requested. A revision with events normally arrives on the watch within this time."""
+"""How long to wait for a revision before requesting a progress notification from the etcd watch.
+
+A revision that has events normally arrives within this time.
+"""
 PROGRESS_PAUSE_S: Final = 0.01
 WATCH_STALL_S: Final = 3.0
-"""How long the watch may lag without advancing before it moves to another member. This one's disk may hang."""
+"""How long a lagging watch may make no progress before it is moved to another etcd member.
+
+The disk of the member that serves the watch may be hanging.
+"""
 HINT_OUT_OF_STEP: Final = (
     "the bridge reloads the tree; either etcd, or a proxy in between, lost watch events and needs an upgrade, or an "
     "etcd client wrote below the bridge's prefix"
@@ -48,7 +55,7 @@ class _Watched(SeenEvents):
 
 @final
 class RevisionWatch:
-    """Owns the etcd watch and its progress requests.
+    """Runs the etcd watch on the tree's keys, and sends the watch's progress requests.
 
     It awaits `reload_tree` when revisions were missed, and calls `record_contact` for each response from etcd.
     """
@@ -80,10 +87,11 @@ class RevisionWatch:
                 self._watch_scope.reschedule(0)
 
     async def serve(self) -> None:
-        """Runs the watch, and reloads the tree whenever its history is lost.
+        """Runs the etcd watch, and reloads the tree whenever the watch has missed revisions.
 
-        After a broken connection the client resumes the watch, unless its revision was compacted. If etcd refuses the
-        watch, for example after a password change, reads fail too, and clients are refused until that is fixed.
+        After a broken connection the etcd client resumes the watch, unless the next revision was compacted. If etcd
+        rejects the watch, for example after a password change, reads fail too, and this server refuses ZooKeeper
+        clients until the cause is fixed.
         """
         while True:
             if not self._arrivals.has_history:
@@ -97,7 +105,7 @@ class RevisionWatch:
                 await asyncio.sleep(REFUSED_RETRY_S)
 
     async def _watch_until_reload(self) -> None:
-        """Runs the watch until `reload` interrupts it by expiring its timeout scope."""
+        """Runs the etcd watch until `reload` is called, which cancels the watch by expiring an `asyncio.timeout`."""
         if not self._arrivals.has_history:
             return
         try:
@@ -129,7 +137,7 @@ class RevisionWatch:
                 elif response.events[-1].kv.mod_revision > self._arrivals.delivered:
                     self._queue_events(response.events)
                 else:
-                    continue  # The sink already received these writes of this server with etcd's responses.
+                    continue  # These are this server's own writes, which were delivered when etcd responded to them.
                 self.deliver()
 
     def _queue_events(self, events: Sequence[Event]) -> None:
@@ -144,17 +152,20 @@ class RevisionWatch:
         self._arrivals.seen(revision, _Watched(events[start:] if start else events))
 
     def deliver(self) -> None:
-        """Delivers the revisions that are ready, and requests progress if a waiter needs more."""
+        """Delivers the queued revisions to the server, and requests watch progress if a later revision is awaited."""
         self._arrivals.deliver()
         self.check_progress()
 
     def check_progress(self) -> None:
-        """Requests a progress notification if a waiter needs a revision that may have no events under the prefix."""
+        """Schedules a progress request if the server waits for a revision that the etcd watch has not reported.
+
+        That revision may have changed only keys outside the watched prefix, and then no event will arrive.
+        """
         if self._arrivals.missing:
             self._is_progress_wanted.set()
 
     async def serve_progress(self) -> None:
-        """Sends progress requests for as long as a waiter needs a revision that the watch has not reported."""
+        """Sends progress requests whenever the server waits for a revision that the etcd watch has not reported."""
         while True:
             await self._is_progress_wanted.wait()
             self._is_progress_wanted.clear()

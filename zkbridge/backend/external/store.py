@@ -1,11 +1,11 @@
 """Implements `ExternalBackend` on an etcd cluster.
 
     submit -> commits -> transaction -> response ---+
-                                                    +--> arrivals -> the sink, in order
+                                                    +--> arrivals -> the server's listener, in revision order
     revision_watch -> complete revisions -----------+
 
-At startup `wait_writable` reads the revision until a quorum responds. `subscribe` and `load` use that revision, and the
-watch starts at the next one. `serve` owns all tasks.
+At startup `wait_writable` retries reading etcd's revision until a quorum responds. `subscribe` and `load` use that
+revision, and the watch starts at the next revision. `serve` owns all tasks.
 
 Invariant: the cluster's revision never decreases. If it does, a backup was restored, and clients may have seen changes
 that no longer exist. `serve` then raises BackendError.
@@ -36,16 +36,17 @@ from zkbridge.backend.interface import BackendError, BarrierToken, RevisionGone,
 _log = structlog.get_logger()
 
 KEEPALIVE_S: Final = (6.0, 2.0)
-"""The interval between pings, and the timeout of each.
+"""The interval between keepalive pings to etcd, and the timeout of each ping.
 
-etcd disconnects clients that ping more often than every 5 s. A partitioned member must be abandoned before
-`UNREACHABLE_AFTER_S`, since another member may respond.
+etcd disconnects clients that ping more often than every 5 s. The sum stays below `UNREACHABLE_AFTER_S`, so that the
+server leaves a partitioned etcd member and tries another member before it declares etcd unreachable.
 """
 ATTEMPT_TIMEOUT_S: Final = 3.0
 CONTACT_INTERVAL_S: Final = 1.0
 UNREACHABLE_AFTER_S: Final = 10.0
-"""How long clients may still read the replica after the last contact with etcd. ZooKeeper's followers wait equally long
-for their leader (syncLimit).
+"""How long the server keeps answering reads from memory after its last contact with etcd.
+
+ZooKeeper's followers wait equally long for their leader (syncLimit).
 """
 RETRY_PAUSE_S: Final = 0.2
 PAGE_KEYS: Final = 10_000
@@ -116,10 +117,10 @@ class EtcdBackend(ExternalBackend):
             await self._client.close()
 
     async def wait_writable(self) -> None:
-        """Returns once a read has succeeded.
+        """Waits until a linearizable read from etcd has succeeded.
 
-        The reads continue if the caller is cancelled. So each one runs to its own timeout, and then leaves the member
-        that did not respond.
+        The reads run in a background task that continues if the caller is cancelled. So a read from an unresponsive
+        etcd member always reaches its timeout, which makes the etcd client switch to another member.
         """
         await self._is_serving.wait()
         assert self._group is not None
@@ -205,7 +206,10 @@ class EtcdBackend(ExternalBackend):
     # Barriers
 
     def request_barrier(self, token: BarrierToken) -> None:
-        """Queues a barrier. All barriers that arrive while a read is in flight share the next read."""
+        """Requests a linearizable read, whose result goes to `token`.
+
+        All requests that arrive while a read is in flight share the next read.
+        """
         self._barriers.append(token)
         if not self._has_barrier_task:
             assert self._group is not None
@@ -248,16 +252,20 @@ class EtcdBackend(ExternalBackend):
                     self._listener.reachability_changed(self._unreachable_reason)
 
     def _keep_up_with(self, revision: int) -> None:
-        """Advances the sink to etcd's current revision, even if only keys outside the prefix have changed.
+        """Makes this server's zxid advance to `revision`, even if only keys outside the tree's prefix have changed.
 
-        A client from another server may have seen that revision, and this server refuses it until the sink has it too.
+        A client may have seen that zxid on another server. This server refuses such a client until it has caught up.
         """
         if revision > self._arrivals.delivered and not self._arrivals.missing:
             self._arrivals.wait(revision, _Barriers([]))
             self._watch.check_progress()
 
     async def _read_revision(self, timeout_s: float = ATTEMPT_TIMEOUT_S) -> int:
-        """Reads etcd's revision linearizably. Raises EtcdError, or BackendError for a restored or new cluster."""
+        """Returns etcd's current revision from a linearizable read, or raises EtcdError.
+
+        Raises BackendError if the cluster id has changed or the revision has gone backward, as after restoring a
+        backup.
+        """
         key = self._prefix + _CHECK_KEY
         # Take the bound before the read, since the watch may overtake the response.
         known = max(self._revision, self._arrivals.delivered if self._tasks else 0)
@@ -273,7 +281,7 @@ class EtcdBackend(ExternalBackend):
             raise BackendError(
                 f"etcd's revision went back from {known} to {header.revision}: a backup was restored; start "
                 "the bridge again, and let every ZooKeeper client open a new session"
-            )  # I1
+            )  # invariant 1
         self._revision = header.revision
         self._record_contact()
         return self._revision
@@ -287,7 +295,7 @@ class EtcdBackend(ExternalBackend):
         self._watch.reload(reason)
 
     async def _reload_tree(self) -> None:
-        """Reads the whole tree at the current revision and passes it to the sink, instead of the missed revisions."""
+        """Reads the whole tree from etcd and passes it to the server, to make up for missed revisions."""
         while True:
             try:
                 revision = await self._read_revision()

@@ -1,6 +1,7 @@
-"""Decides which etcd releases have a watch that is reliable enough for the external mode. Pure.
+"""Decides which etcd releases have watches that are reliable enough for zkbridge to run on them.
 
-One watch feeds the replica, and `sync` relies on its progress notifications. The fixes, from etcd's changelogs:
+One watch keeps the server's in-memory tree current, and ZooKeeper's `sync` relies on the watch's progress
+notifications. The relevant fixes, from etcd's changelogs:
 
     3.4.25, 3.5.8            a requested progress notification no longer overtakes events
     3.4.31, 3.5.13           a watch without events gets progress notifications; no events are lost after a compaction
@@ -12,7 +13,10 @@ from typing import Final
 
 _VERSION: Final = re.compile(r"v?(\d{1,9})\.(\d{1,9})\.(\d{1,9})(-[^+\s]+)?(\+\S+)?")
 _MINIMUM: Final = {(3, 4): "3.4.31", (3, 5): "3.5.13", (3, 6): "3.6.0-rc.0"}
-"""The oldest supported version of each release line. Builds named 3.6.0-alpha.0 or 3.6.0-pre may lack the fixes."""
+"""The oldest supported etcd version of each release line.
+
+Builds named 3.6.0-alpha.0 or 3.6.0-pre are excluded, because they may lack the required fixes to watches.
+"""
 _RECOMMENDED: Final = {(3, 4): "3.4.38", (3, 5): "3.5.22", (3, 6): "3.6.2"}
 _OLDEST_LINE: Final = min(_MINIMUM)
 _EARLY, _CANDIDATE, _RELEASE = range(3)
