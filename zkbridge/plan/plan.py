@@ -51,7 +51,6 @@ class PlanContext:
 
     - `session_id` is 0, and `session_key` is None, for the server's own writes, which skip the session check.
     - `now_ms` is the Unix time for ctime and mtime. The caller updates it for each batch of requests.
-    - `holder` names the connection that owns the session, if sessions can move between servers.
     - `acl_schemes` are the ACL schemes that this server supports.
     """
 
@@ -59,7 +58,6 @@ class PlanContext:
         "acl_schemes",
         "credentials",
         "enforces_quota",
-        "holder",
         "is_ttl_enabled",
         "keyspace",
         "now_ms",
@@ -76,7 +74,6 @@ class PlanContext:
         is_ttl_enabled: bool = False,
         enforces_quota: bool = False,
         acl_schemes: frozenset[str] = DEFAULT_SCHEMES,
-        holder: str = "",
     ) -> None:
         self.keyspace: Final = keyspace
         self.session_id: Final = session_id
@@ -86,7 +83,6 @@ class PlanContext:
         self.is_ttl_enabled: Final = is_ttl_enabled
         self.enforces_quota: Final = enforces_quota
         self.acl_schemes: Final = acl_schemes
-        self.holder: Final = holder
 
 
 def server_context(keyspace: Keyspace, now_ms: int) -> PlanContext:

@@ -29,7 +29,7 @@ from zkbridge.backend.interface import RevisionSink, WriteToken
 
 @final
 class _Lost(RevisionWaiter):
-    """Reports writes whose compares failed as refused, once this server has applied the conflicting revision."""
+    """Waits to report that etcd refused some writes, until this server has applied the conflicting revision."""
 
     __slots__ = ("_outbox", "_writes")
 
