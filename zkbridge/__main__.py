@@ -1,6 +1,6 @@
 """The entry point of the `zkbridge` command and of `python -m zkbridge`.
 
-`main` imports the rest of the package, so that Ctrl-C during those imports prints no traceback.
+The rest of the package is imported inside `main`, so that Ctrl-C during the imports prints no traceback.
 """
 
 import os
@@ -18,14 +18,17 @@ def _exit_by_sigint() -> None:
 
 
 def _interrupted(_: int, frame: FrameType | None) -> None:
-    """Handles SIGINT. During an import it exits at once, because an importlib callback could swallow the exception."""
+    """Handles SIGINT. During an import it exits at once, because importlib could swallow a KeyboardInterrupt."""
     if frame is not None and frame.f_code.co_filename.startswith("<frozen importlib"):
         _exit_by_sigint()
     raise KeyboardInterrupt
 
 
 def _discard_unwritable_log() -> None:
-    """Discards log output that stderr cannot take (full disk, closed pipe), so that Python's final flush succeeds."""
+    """Discards buffered log output if stderr is not writable, as with a full disk or a closed pipe.
+
+    Otherwise Python's own flush of stderr at exit would fail.
+    """
     try:
         if sys.stderr is not None:
             sys.stderr.flush()
@@ -34,7 +37,7 @@ def _discard_unwritable_log() -> None:
 
 
 def main() -> None:
-    """Runs the command. Exits silently on Ctrl-C or when the reader of its output, such as `head`, closes the pipe."""
+    """Runs the `zkbridge` command. Exits silently on Ctrl-C, or when a reader such as `head` closes the pipe."""
     try:
         if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
             signal.signal(signal.SIGINT, _interrupted)

@@ -14,7 +14,10 @@ HOW_TO_COMPILE: Final = (
 
 
 def is_compiled() -> bool:
-    """Returns True if the request path is compiled. It checks one hot module's file name without loading the module."""
+    """Returns True if this installation was compiled with mypyc.
+
+    It checks the file name of one module that the build compiles, without importing that module.
+    """
     spec = find_spec("zkbridge.tree.replica")
     return spec is not None and spec.origin is not None and not spec.origin.endswith(".py")
 

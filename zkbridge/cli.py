@@ -14,7 +14,7 @@ from etcdcore.masking import Masker
 from etcdcore.spelling import closest
 
 COMPLETION_VARIABLE: Final = "_ZKBRIDGE_COMPLETE"
-"""The variable with which a shell's completion script requests completions from click."""
+"""The environment variable that a shell's completion script sets to request completions from click."""
 SUBCOMMANDS: Final = {
     "serve": ("zkbridge.commands.serve", "Start a server and serve until SIGTERM or SIGINT."),
     "config": ("zkbridge.commands.config", "Report the effect of each line of a zoo.cfg."),
@@ -22,7 +22,7 @@ SUBCOMMANDS: Final = {
     "copy": ("zkbridge.commands.copy", "Copy a tree between a data directory and an etcd cluster."),
     "completion": ("zkbridge.commands.completion", "Print a shell completion script."),
 }
-"""Maps each subcommand to the module that defines its `COMMAND`, and to its help line."""
+"""Maps each subcommand's name to (the module that defines the click command as `COMMAND`, its line in `--help`)."""
 _COMMAND_ALIASES: Final = {
     "start": "serve",
     "start-foreground": "serve",

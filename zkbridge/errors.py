@@ -36,4 +36,7 @@ class ProtocolError(Exception):
 
 
 class ClientSentAway(ProtocolError):
-    """This server cannot serve a well-behaved client. It closes the connection, so that the client tries another."""
+    """This server cannot serve a client, although the client did nothing wrong.
+
+    The server closes the connection, so that the client tries another server.
+    """

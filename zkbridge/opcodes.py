@@ -1,7 +1,8 @@
 """The opcodes of ZooKeeper's client protocol. Source: ZooDefs.OpCode; docs/zookeeper-protocol.md#opcodes.
 
-Three tables map an opcode to its record and handler: `read_requests` and `write_requests` in `zkbridge.server`, and
-`jute.multi` for the operations of a multi. A single table here would have to import the higher layers.
+The tables that map an opcode to its record and handler are elsewhere, because this module must not import higher
+layers. They are `read_requests` and `write_requests` in `zkbridge.server`, and `jute.multi` for the operations of a
+multi.
 """
 
 from typing import Final
@@ -39,7 +40,11 @@ CLOSE_SESSION: Final = -11
 CREATE_SESSION: Final = -10
 ERROR: Final = -1
 SETTLE_PARENTS: Final = -100
-"""An internal opcode for the write that repairs parents' pzxid. No client sends it, and it has no reply."""
+"""The opcode of an internal write that brings the stored pzxid and child counter of parent znodes up to date.
+
+The write is needed after an expired lease or an etcd client has changed their children. No ZooKeeper client sends this
+opcode, and the write has no reply.
+"""
 
 PING_XID: Final = -2
 

@@ -1,14 +1,14 @@
 """Running statistics of a series of integers, for `mntr` and Prometheus: count, sum, minimum, maximum and quantiles.
 
-Quantiles are computed from the most recent values.
+Quantiles are computed from the most recent values. In this example, the 2 most recent values are kept:
 
-Worked example, 2 values kept: observe(5), observe(2), observe(9), reset(), observe(4)
-    after the third   count 3  total 16  lowest 2  highest 9   recent [9, 2]
-    after reset       count 3  total 16  lowest 0  highest 0   recent []     count_since_reset 0
-    at the end        count 4  total 20  lowest 4  highest 4   recent [4]    count_since_reset 1, total_since_reset 4
+    calls                                 count  total  lowest  highest  recent  count_since_reset
+    observe(5), observe(2), observe(9)    3      16     2       9        [9, 2]  3
+    reset()                               3      16     0       0        []      0
+    observe(4)                            4      20     4       4        [4]     1
 
 Source: ZooKeeper AvgMinMaxCounter, AvgMinMaxPercentileCounter. ZooKeeper keeps a random sample of all values since the
-last reset. Keeping the latest ones instead reflects the present and needs no random numbers.
+last reset. Keeping the latest values instead reflects the current load and needs no random numbers.
 """
 
 from typing import Final, final
@@ -16,7 +16,7 @@ from typing import Final, final
 KEPT_FOR_PERCENTILES: Final = 4096
 """The number of recent values kept for a metric with percentiles, the same as in ZooKeeper."""
 KEPT: Final = 256
-"""The number of recent values kept for a metric whose only quantile is the median for Prometheus."""
+"""The number of recent values kept for a metric that reports only a median and no percentiles."""
 
 
 _NO_VALUE: Final = -(2**61)
@@ -27,8 +27,8 @@ _NO_VALUE: Final = -(2**61)
 class Summary:
     """Accumulates integer observations, such as latencies in milliseconds.
 
-    `count` and `total` survive a reset, because Prometheus treats them as counters. Most values equal the previous one,
-    so they are run-length encoded, and a repeated value costs one addition.
+    `count` and `total` survive a reset, because Prometheus treats them as counters. Most values equal the previous
+    value, so the values are run-length encoded and a repeat costs only one addition.
     """
 
     __slots__ = (
@@ -61,7 +61,7 @@ class Summary:
         self._total_before = 0
         self.lowest = 0
         self.highest = 0
-        """`lowest` and `highest` cover the values since the last reset, and are 0 if there are none."""
+        """The largest value since the last reset, or 0 if there is none. `lowest` is the smallest."""
 
     def observe(self, value: int) -> None:
         if value == self._run_value:
@@ -112,7 +112,7 @@ class Summary:
         self._next = 0
 
     def reset(self) -> None:
-        """Clears the minimum, the maximum and the recent values, and restarts the `*_since_reset` counts (`srst`)."""
+        """Implements `srst`: clears the minimum, the maximum, the recent values and the `*_since_reset` values."""
         self._count = self._count_before = self.count
         self._total = self._total_before = self.total
         self._run_value = _NO_VALUE

@@ -40,11 +40,14 @@ _LOG_TAIL_BYTES: Final = 4000
 
 
 class ServerDidNotStart(Exception):
-    """The server exited or did not answer in time. The message includes the end of its log."""
+    """The server exited or did not answer in time. The message includes the last lines of the server's log."""
 
 
 class RunningServer:
-    """A server process. `flags` are those of `zkbridge serve` without dashes, as in {"tick-time": "200"}."""
+    """A zkbridge server in a child process, for tests.
+
+    `flags` are options of `zkbridge serve` without the leading dashes, as in {"tick-time": "200"}.
+    """
 
     def __init__(self, directory: Path, flags: Mapping[str, str] | None = None, config: Path | None = None) -> None:
         self.data_dir: Final = directory / "data"
@@ -66,7 +69,7 @@ class RunningServer:
         return self._process.pid
 
     def start(self) -> None:
-        """Starts the server on its data directory and waits until it serves. Raises ServerDidNotStart."""
+        """Starts the server process and waits until it accepts clients. Raises ServerDidNotStart."""
         for attempt in range(_START_ATTEMPTS):
             # The port is kept over a restart, so that clients find the server again.
             port = self.port or _free_port()

@@ -5,8 +5,8 @@ unknown command gets status 200 and an error. Source: ZooKeeper admin.Commands, 
 
 Differences from ZooKeeper:
 - A POST to a GET command gets 405, where ZooKeeper throws a NullPointerException.
-- `snapshot` and `restore` always respond as if disabled, and name the alternative. They would need a writer and a
-  reader of ZooKeeper's snapshot format, and a restore would have to bypass the log.
+- `snapshot` and `restore` are always disabled, and their error says what to use instead. Supporting them would need
+  code for ZooKeeper's snapshot format, and a restore would have to bypass the write-ahead log.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -44,9 +44,10 @@ Run = Callable[[AdminStatus, Mapping[str, list[str]]], Fields]
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """One AdminServer command, with its primary name first.
+    """One AdminServer command. The first of `names` is its primary name, and the others are aliases.
 
-    A command with `instead` is disabled. A caller with all permissions on the root gets that text as the error.
+    A non-empty `instead` disables the command, and is an error text that says what to use instead. Only an HTTP client
+    with all permissions on the root znode gets that text.
     """
 
     names: tuple[str, ...]
@@ -98,7 +99,10 @@ class AdminPages(Pages):
         return page(200, "text/html;charset=utf-8", links.encode())
 
     def _refused(self, command: Command, name: str, request: PageRequest) -> PageAnswer:
-        """Refuses a disabled command. As in ZooKeeper, it first checks `Authorization: digest user:password`."""
+        """Returns the error response for a disabled command.
+
+        As in ZooKeeper, the header `Authorization: digest user:password` is checked first, which can give 401 or 403.
+        """
         auth_info = request.headers.get("authorization")
         if auth_info is None:
             return _json({"command": name, "error": "Auth info is missing for the command"}, 401)
@@ -321,7 +325,7 @@ def _stat_reset(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
 
 
 def _system_properties(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    """Returns the environment, sorted. It replaces Java's system properties and uses their names."""
+    """Answers the command `system_properties` with the runtime environment, under the names of Java's properties."""
     return dict(sorted(status.environment()))
 
 
@@ -384,7 +388,7 @@ def _zabstate(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
 
 
 def _addresses(addresses: list[tuple[str, int]]) -> Value:
-    """Returns the JSON that Jackson writes for ZooKeeper's MultipleAddresses: one field for each getter."""
+    """Returns a member's addresses in the JSON form of ZooKeeper's class MultipleAddresses: one field per getter."""
     texts = [f"{host}:{port}" for host, port in addresses]
     return {
         "empty": False,

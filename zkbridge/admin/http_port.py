@@ -1,11 +1,12 @@
 """An HTTP/1.1 monitoring port on aiohttp's low-level server, with limits on connections, time and event-loop use.
 
 Invariants:
-1. At most CONNECTIONS_MAX connections are open, and a further one is closed at once. ZooKeeper clients have their own
-   limit.
-2. A connection is closed if no complete request arrives within the idle time, or a response is not read within
-   ANSWER_S.
-3. The pieces of all responses are built under the slicer, however many clients ask at once.
+1. At most CONNECTIONS_MAX connections are open, and a further connection is closed at once. ZooKeeper clients have a
+   separate limit.
+2. A connection is closed if no complete request arrives within the idle timeout, or if the client does not read a
+   response within ANSWER_S.
+3. All responses are built piece by piece through `etcdcore.slicing`, which limits the time that long work takes from
+   the event loop, however many requests arrive at once.
 """
 
 import asyncio
@@ -22,10 +23,10 @@ from zkbridge.admin.pages import PageAnswer, PageRequest, Pages
 _log = structlog.get_logger()
 
 CONNECTIONS_MAX: Final = 64
-"""Enough for several monitoring tools, and too few to exhaust the server's file descriptors."""
+"""The most open connections on one HTTP port. It suffices for several monitoring tools and spares file descriptors."""
 ANSWER_S: Final = 60.0
 LINGER_S: Final = 1.0
-"""How long the unread rest of a request is still drained after its response was sent."""
+"""How long the server keeps reading and discarding the rest of a request body after it has sent the response."""
 SMALL_BYTES: Final = 64 * 1024
 """A response up to this size is sent with Content-Length, and a longer one in chunks, as Jetty does."""
 STOP_S: Final = 1.0
@@ -76,7 +77,7 @@ class _Connection(web.RequestHandler):
 
 @final
 class HttpPort:
-    """A listening HTTP port that serves `pages`. `name` identifies it in logs and errors."""
+    """A listening HTTP port whose requests go to the handler `pages`. `name` identifies the port in logs and errors."""
 
     def __init__(self, name: str, pages: Pages, idle_s: float, answer_s: float = ANSWER_S) -> None:
         self._name: Final = name
@@ -88,7 +89,7 @@ class HttpPort:
         self._server: asyncio.Server | None = None
 
     async def open(self, host: str, port: int) -> tuple[str, int]:
-        """Starts listening and returns the bound host and port. Raises an OSError that names this port."""
+        """Starts listening and returns the bound host and port. On failure, raises an OSError with the port's name."""
         loop = asyncio.get_running_loop()
         try:
             self._server = await loop.create_server(self._new_connection, host or None, port, backlog=BACKLOG)
@@ -100,7 +101,7 @@ class HttpPort:
         return str(address[0]), int(address[1])
 
     async def close(self) -> None:
-        """Stops listening and gives running requests STOP_S to finish."""
+        """Stops listening, and waits up to STOP_S seconds for running requests to finish."""
         if self._server is not None:
             self._server.close()
         self._web.pre_shutdown()
@@ -110,7 +111,7 @@ class HttpPort:
         return _Connection(self, self._web, self._idle_s)
 
     def admit(self, connection: _Connection) -> bool:
-        """Registers a new connection. Returns False if the port already has CONNECTIONS_MAX (I1)."""
+        """Registers a new connection. Returns False if CONNECTIONS_MAX connections are already open (invariant 1)."""
         if len(self._connections) >= CONNECTIONS_MAX:
             _log.warning("monitoring_connection_refused", port_name=self._name, limit=CONNECTIONS_MAX)
             return False
@@ -130,7 +131,7 @@ class HttpPort:
                 return await self._send(request, answer)
         except TimeoutError:
             if request.transport is not None:
-                request.transport.abort()  # I2
+                request.transport.abort()  # invariant 2
             raise
         except (ConnectionError, asyncio.CancelledError):
             raise
@@ -163,7 +164,7 @@ class HttpPort:
         return response
 
     async def _next_piece(self, answer: PageAnswer) -> bytes | None:
-        return await current_slicer().run(lambda: next(answer.pieces, None))  # I3
+        return await current_slicer().run(lambda: next(answer.pieces, None))  # invariant 3
 
 
 def _request_of(request: web.BaseRequest) -> PageRequest:

@@ -1,6 +1,6 @@
-"""Writes JSON in the layout of Jackson's pretty printer, in pieces. Arrays and objects may be produced lazily.
+"""Writes JSON in the layout that ZooKeeper's AdminServer uses (Jackson's pretty printer).
 
-For example:
+The text is produced in chunks, and arrays and objects may come from iterators. An example of the layout:
 
     {
       "connections" : [ {
@@ -18,7 +18,7 @@ from typing import Final, TypeAlias, Union
 Value: TypeAlias = Union[bool, int, float, str, "Sequence[Value]", "Mapping[str, Value]", "Items", "Entries", None]
 
 PIECE_CHARACTERS: Final = 16 * 1024
-"""The size of one piece of output. Building it takes some tenths of a millisecond."""
+"""The approximate size of one chunk of JSON output. Building a chunk takes some tenths of a millisecond."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +36,7 @@ class Entries:
 
 
 _SCALARS: Final = frozenset({bool, int, float, str})
-"""Values of these types are written inline, which saves a generator for each of up to a million paths."""
+"""The JSON scalar types. The writer formats them without a recursive call, as a list may have a million paths."""
 _encode: Final = json.JSONEncoder(ensure_ascii=False).encode
 
 

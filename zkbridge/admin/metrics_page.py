@@ -1,7 +1,7 @@
-"""Serves `/metrics`, with the metric names of ZooKeeper's PrometheusMetricsProvider and some of our own.
+"""Serves `/metrics`, with the metrics of ZooKeeper's PrometheusMetricsProvider and some that only zkbridge has.
 
-Unlike ZooKeeper, it writes whole numbers without a decimal point, and HELP explains a metric instead of repeating its
-name.
+Unlike in ZooKeeper, whole numbers have no decimal point, and a HELP line explains the metric instead of repeating the
+metric's name.
 """
 
 from collections.abc import Iterator

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 METHODS: Final = "GET, HEAD, POST, TRACE, OPTIONS"
-"""The Allow header of ZooKeeper's servlets. It lists TRACE, although ZooKeeper refuses that method."""
+"""The value of the HTTP Allow header. As in ZooKeeper, it lists TRACE although TRACE requests are refused."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +38,7 @@ class Pages(ABC):
 
 
 def page(status: int, content_type: str = "", body: bytes = b"", **headers: str) -> PageAnswer:
-    """Returns a response with a body of one piece."""
+    """Builds an HTTP response whose whole body is already known."""
     shown = {"Content-Type": content_type} if content_type else {}
     return PageAnswer(status, {**shown, **headers}, iter((body,)))
 

@@ -39,7 +39,7 @@ async def open_ports(
 
 
 async def _open(http_port: HttpPort, host: str, port: int, settings: str) -> None:
-    """Opens a port. If that fails, the OSError names the `settings` that select another address."""
+    """Makes `http_port` listen. On failure, the OSError advises changing the flags and keys in `settings`."""
     try:
         await http_port.open(host, port)
     except OSError as error:

@@ -1,9 +1,7 @@
 """The liveness and readiness probes `/live` and `/ready`, on both monitoring ports.
 
-| page | 200 | 503 |
-|---|---|---|
-| `/live` | always, because a restart would not bring back an unreachable store | never |
-| `/ready` | clients are served | the tree is not loaded, or the store is unreachable |
+- `/live` always answers 200, even if the etcd store is unreachable, because restarting this server would not help.
+- `/ready` answers 200 while clients are served, and 503 while the tree is not loaded or the store is unreachable.
 """
 
 from typing import Final, final

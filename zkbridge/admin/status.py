@@ -9,9 +9,10 @@ from zkbridge.tree.acl import Acl
 
 
 class AdminStatus(FourLetterStatus):
-    """The server state that the AdminServer, the probes and `/metrics` need beyond that of the four-letter words.
+    """The interface through which the AdminServer, the health probes and `/metrics` read the server's state.
 
-    Long listings are read in slices while the server keeps running, so they are not consistent snapshots.
+    It extends the interface of the four-letter words. The server keeps running while a long listing is read, so a
+    listing is not a consistent snapshot.
     """
 
     @abstractmethod
@@ -20,15 +21,18 @@ class AdminStatus(FourLetterStatus):
 
     @abstractmethod
     def own_metrics(self, with_process: bool) -> list[Family]:
-        """Returns the metrics that ZooKeeper lacks: the bridge's, the store's and, optionally, the process's."""
+        """Returns the Prometheus metrics that ZooKeeper does not have: those of zkbridge and of its etcd store.
+
+        `with_process` adds the metrics of the operating-system process.
+        """
 
     @abstractmethod
     def quorum(self) -> QuorumStatus | None:
-        """Returns this server's view of its ensemble, or None if it is not in one."""
+        """Returns the state of the ensemble as this server knows it, or None if the server is not in an ensemble."""
 
     @abstractmethod
     def last_snapshot(self) -> tuple[int, int]:
-        """Returns the zxid and the Unix time, in seconds, of the store's last checkpoint, or (-1, -1)."""
+        """Returns the zxid and the Unix time in seconds of the etcd store's last snapshot on disk, or (-1, -1)."""
 
     @abstractmethod
     def initial_configuration(self) -> str:

@@ -1,12 +1,13 @@
 """The container image's entry point. It accepts the commands and variables of the official ZooKeeper and etcd images.
 
-    nothing, zkServer.sh start-foreground, -flags    runs zkbridge serve on /conf/zoo.cfg or on the ZOO_ variables
+    container command                                effect
+    none, zkServer.sh start-foreground, -flags       runs zkbridge serve on /conf/zoo.cfg or on the ZOO_ variables
     etcd …, /usr/local/bin/etcd …, etcdcore …        runs etcdcore with the same arguments and its ETCD_ variables
     health, zkServer.sh status                       checks that the container's server answers; needs no shell
     anything else                                    runs unchanged
 
-`plan` decides what to run, and `main` runs it. A generated zoo.cfg stays in memory, so the root file system may be
-read-only. Source: the entrypoint of the official image, whose defaults are in its Dockerfile.
+The function `plan` decides what to run, and `main` runs it. A generated zoo.cfg stays in memory, so the root file
+system may be read-only. Source: the entrypoint and the Dockerfile of the official ZooKeeper image.
 """
 
 import errno
@@ -36,7 +37,7 @@ HEALTH_TIMEOUT_S: Final = 5.0
 ANSWER_BYTES_MAX: Final = 1 << 16
 ETCD_WORDS: Final = frozenset({"etcd", "etcdcore"})
 USER_ID: Final = 1000
-"""The uid of the image's user. ZooKeeper's image uses the same one, so its volumes need no chown."""
+"""The uid of the container's user. The official ZooKeeper image has the same uid, so its volumes need no chown."""
 # The variable, key and default of each line, in the order in which the official image writes them.
 _KEYS: Final = (
     ("ZOO_DATA_DIR", "dataDir", DATA_DIR_DEFAULT),
@@ -58,17 +59,20 @@ _WITHOUT_EFFECT: Final = {
 _FOREIGN: Final = re.compile(
     r"ALLOW_ANONYMOUS_LOGIN|ZOOKEEPER_(CLIENT_PORT|TICK_TIME|SERVER_ID|SERVERS|INIT_LIMIT|SYNC_LIMIT)"
 )
-"""Matches variables of the Confluent and Bitnami images that have no effect here."""
+"""Matches environment variables of Confluent's and Bitnami's ZooKeeper images that have no effect in this image."""
 _TAKEN_FROM_OTHERS: Final = ("admin.enableServer", "admin.serverAddress", "maxClientCnxns", "maxCnxns")
-"""The restrictions of those images that map to a single zoo.cfg line. `zkbridge serve` refuses the others."""
+"""The access-restricting zoo.cfg keys that this image also takes from Confluent's and Bitnami's variables.
+
+If such a variable requests any other restriction that is not in force, `zkbridge serve` refuses to start.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """The command that the container runs, and its preparation.
+    """The command that the container runs, and what must be prepared before it runs.
 
-    `config` is the text of the zoo.cfg for `--config`, or None. `my_id` is written to the data directory unless that
-    has a `myid`. `notes` are printed before the command starts.
+    `config` is the text of the zoo.cfg for `--config`, or None. `my_id` is written to the file `myid` in `data_dir`,
+    unless that file exists. `notes` are messages to print before the command starts.
     """
 
     command: tuple[str, ...]
@@ -79,7 +83,7 @@ class Start:
 
 
 def plan(words: Sequence[str], environment: Mapping[str, str], mounted: str | None) -> Start:
-    """Decides what to run for the container's command `words`. `mounted` is the text of a mounted zoo.cfg, or None."""
+    """Decides what the container runs. `words` is the command line, and `mounted` the text of a zoo.cfg, if any."""
     first = Path(words[0]).name if words else ""
     if first in ETCD_WORDS:
         return Start(("etcdcore", *words[1:]))
@@ -158,7 +162,10 @@ def _report(text: str) -> int:
 
 
 def _mounted(words: Sequence[str], environment: Mapping[str, str]) -> str | None:
-    """Returns the text of the zoo.cfg that the command names or that is mounted, or None if there is none."""
+    """Returns the text of the zoo.cfg given on the command line, or else of the one in the configuration directory.
+
+    Returns None if there is neither.
+    """
     named = _named_file(words, environment)
     path = named or Path(_conf_dir(environment), "zoo.cfg")
     return read_text(path) if named or path.exists() else None
@@ -169,7 +176,10 @@ def _conf_dir(environment: Mapping[str, str]) -> str:
 
 
 def _named_file(words: Sequence[str], environment: Mapping[str, str]) -> Path | None:
-    """Returns the zoo.cfg that `zkServer.sh start-foreground FILE`, --config or its variable names, or None."""
+    """Returns the path of the zoo.cfg that the user specified, or None.
+
+    The path comes from `zkServer.sh start-foreground FILE`, from --config or from ZKBRIDGE_CONFIG.
+    """
     is_script = bool(words) and Path(words[0]).name == "zkServer.sh"
     if is_script and len(words) > 2:
         return Path(_conf_dir(environment), words[2])
@@ -180,15 +190,20 @@ def _named_file(words: Sequence[str], environment: Mapping[str, str]) -> Path | 
 
 
 def _scripts_folder(words: Sequence[str], environment: Mapping[str, str]) -> str:
-    """Returns the directory of the launch scripts: the image's own, or the named zoo.cfg's if the former has none."""
+    """Returns the directory from which to load java.env and similar scripts.
+
+    This is the image's configuration directory. If that directory has no scripts and the user specified a zoo.cfg, it
+    is the directory of that zoo.cfg.
+    """
     named, own = _named_file(words, environment), _conf_dir(environment)
     return own if named is None or script_paths(Path(own)) else str(named.parent)
 
 
 def _prepare(start: Start) -> None:
-    """Creates the data directory and its `myid`, and checks that it is writable. Raises OSError.
+    """Creates the data directory and the file `myid`, and checks that the directory is writable. Raises OSError.
 
-    As in ZooKeeper's image, root then gives the directory to the image's user and switches to that user.
+    If this process is root, it then makes the image's user the owner of the directory and switches to that user, as the
+    official ZooKeeper image does.
     """
     folder = Path(start.data_dir)
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -242,9 +257,9 @@ def _server_process() -> tuple[str, list[str]]:
 
 
 def _adopt_server_identity(process: str, environment: Mapping[str, str]) -> Mapping[str, str]:
-    """Switches to the server's user and returns the server's environment.
+    """Switches from root to the user of the server process with the pid `process`, and returns its environment.
 
-    The health check runs java.env, which that user may edit, so it must not run as root.
+    The health check executes java.env, which the server's user may edit, so the check must not run as root.
     """
     try:
         status = os.stat(f"/proc/{process}")
@@ -259,7 +274,11 @@ def _adopt_server_identity(process: str, environment: Mapping[str, str]) -> Mapp
 
 
 def health(environment: Mapping[str, str], process: str, server: Sequence[str]) -> int:
-    """Returns 0 if the container's server answers, else 1. Its command line `server` selects the protocol."""
+    """Runs the container's health check. Returns 0 if the server answers, and 1 otherwise.
+
+    `process` is the server's pid. `server` is its command line, which shows whether to probe it as ZooKeeper or as
+    etcd.
+    """
     if any(Path(word).name == "etcdcore" for word in server[:3]):
         return _etcd_health(environment, server)
     host, port, is_secure = _client_address(environment, process, server)
@@ -303,7 +322,7 @@ def _client_address(environment: Mapping[str, str], process: str, server: Sequen
 
 
 def _server_flag(flag: Flag, server: Sequence[str], environment: Mapping[str, str]) -> str:
-    """Returns the value that the server got for a flag or its variable, or "" if neither is set."""
+    """Returns a flag's value from the server's command line `server`, else from its environment, else ""."""
     variable = environment.get(flag.variable, "")
     if not flag.is_switch:
         return _flag(server, flag.name) or variable

@@ -41,7 +41,7 @@ _EXAMPLES: Final = """Examples:
 
 
 def _meant_flag(word: str) -> str | None:
-    """Suggests the flag that the user probably meant by an unexpected argument."""
+    """Returns the flag that the user probably meant when typing the unexpected argument `word`, or None."""
     if cli.is_config_file(word):
         return f"--config {word}"
     if os.path.isdir(word):
@@ -79,7 +79,11 @@ class _Serve(click.Command):
 
 
 def option_of(flag: Flag) -> click.Option:
-    """Builds the click option for a flag. `config` parses the value, so that all sources get the same errors."""
+    """Builds the click option for a flag.
+
+    The option leaves the value unparsed. `zkbridge.config` parses it, so that a flag and a zoo.cfg key get the same
+    errors.
+    """
     if flag.is_switch:
         return click.Option(
             [f"--{flag.name}/--no-{flag.name}", flag.key],
@@ -101,10 +105,10 @@ def option_of(flag: Flag) -> click.Option:
 
 
 def default_data_dir(environment: Mapping[str, str]) -> Path:
-    """Returns the data directory of a server without --data-dir and --config.
+    """Returns the data directory to use if neither --data-dir nor --config is given.
 
-    It is the user's state directory, so that a restart finds its data from any working directory. Without a home
-    directory it is in the working directory.
+    The directory is below the user's XDG state directory, so that a restarted server finds its data from any working
+    directory. For a user without a home directory, it is below the working directory.
     """
     state = environment.get(_STATE_VARIABLE, "")
     if state.startswith("/"):

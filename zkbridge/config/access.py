@@ -12,13 +12,19 @@ ALL_WORDS: Final = frozenset(word.decode() for word in FOUR_LETTER_WORDS)
 
 
 def sasl_super_users(sources: Sources) -> frozenset[str]:
-    """Returns the users that `superUser` and `superUser.N` name. Source: ZooKeeper ZooKeeperServer.isSaslSuperUser."""
+    """Returns the SASL user names in the keys `superUser` and `superUser.N`.
+
+    Source: ZooKeeper ZooKeeperServer.isSaslSuperUser.
+    """
     prefix = settings.SASL_SUPER_USER.key
     return frozenset(user for key, user in sources.key_values.items() if user and key.partition(".")[0] == prefix)
 
 
 def check_super_digest(sources: Sources) -> None:
-    """Adds an error if the super digest is malformed. The error omits the digest, which allows password guessing."""
+    """Adds an error to `sources` if the superDigest setting is malformed.
+
+    The error does not quote the digest, because a reader could use the digest to guess the password.
+    """
     digest = sources.text(settings.SUPER_DIGEST)
     if digest and not re.fullmatch(r"[^:]+:[A-Za-z0-9+/]+=*", digest):
         sources.errors.append("--super-digest (superDigest): expected USER:BASE64, the encoded hash of user:password")
@@ -31,9 +37,9 @@ def available_schemes(has_digest: bool, has_x509: bool, has_sasl: bool) -> froze
 
 
 def enforced_schemes(sources: Sources, has_x509: bool, has_sasl: bool) -> frozenset[str]:
-    """Returns the schemes in one of which every client must authenticate; empty if anonymous clients are allowed.
+    """Returns the authentication schemes of which every client must use at least one. Empty allows anonymous clients.
 
-    A scheme that is not enabled is an error. Source: ZooKeeper AuthenticationHelper.
+    Adds an error to `sources` if a required scheme is not enabled. Source: ZooKeeper AuthenticationHelper.
     """
     if sources.boolean(settings.REQUIRE_SASL):
         if not sources.text(settings.JAAS_CONFIG):
@@ -62,7 +68,7 @@ def ensemble_names(sources: Sources) -> frozenset[str] | None:
 
 
 def allowed_words(sources: Sources) -> frozenset[str]:
-    """Returns the four-letter words to answer. Unknown words in the setting are ignored.
+    """Returns the four-letter words that the server answers. Unknown words in `4lw.commands.whitelist` are ignored.
 
     `srvr` is always allowed, because zkServer.sh and health checks use it.
     Source: ZooKeeper FourLetterCommands.isEnabled.

@@ -30,8 +30,7 @@ def flag_address(sources: Sources, setting: Text, example_port: int) -> tuple[st
 def every_interface(host: str) -> str:
     """Maps the wildcard addresses 0.0.0.0 and :: to "", and returns any other host unchanged.
 
-    In Java, each wildcard listens on both IPv4 and IPv6. A Python socket bound to one of them would serve only that
-    family.
+    In Java, either wildcard listens on both IPv4 and IPv6. In Python only "" does, and a wildcard serves one family.
     """
     return "" if host in ("0.0.0.0", "::", "[::]") else host
 
@@ -41,9 +40,9 @@ def client_address(
 ) -> tuple[str, int | None]:
     """Returns the host and port for plaintext clients, from --client-addr, else clientPort, else the server.N line.
 
-    If `is_secure` (a TLS port exists), the plaintext port is optional, and None if absent.
+    `is_secure` means that the server has a TLS port. The plaintext port is then optional, and None if it is not set.
 
-    ZooKeeper differs: without the file myid it ignores the line's client port and opens none.
+    Unlike ZooKeeper, this server uses the client port of the server.N line even if there is no file `myid`.
     """
     address = flag_address(sources, settings.CLIENT_ADDR, settings.CLIENT_PORT_DEFAULT)
     if address is not None:

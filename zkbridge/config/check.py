@@ -21,7 +21,10 @@ _WIDTH_MAX = 44
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """One row of the report: a zoo.cfg line, or a JVM flag from `origin`, with its outcome and the reason."""
+    """One row of the `config check` report: a zoo.cfg line or JVM flag, how the server treats it, and why.
+
+    For a JVM flag, `origin` names the variable or script that set the flag.
+    """
 
     number: int
     text: str
@@ -43,7 +46,7 @@ class Report:
     config: Config | None
 
     def text(self, refusal: str = "") -> str:
-        """Formats the report. `refusal` is a startup error that the caller found in other files, if there is one."""
+        """Formats the report. `refusal` is an error in another file, such as a key store, that prevents startup."""
         width = min(max((len(line.text) for line in self.lines), default=0), _WIDTH_MAX)
         rows = [self.path]
         origin = ""
@@ -90,7 +93,10 @@ def report_of(
 
 
 def _by_key(messages: Sequence[str], zoo_cfg: ZooCfg, path: str) -> tuple[dict[str, str], list[str]]:
-    """Splits messages into the first reason for each key, without its origin and key, and a list of all others."""
+    """Groups error or warning messages by the zoo.cfg key that they are about.
+
+    Returns a map from each key to its first message, without the `file: key:` prefix, and a list of all other messages.
+    """
     origins = {path, *(entry.origin for entry in zoo_cfg.entries)}
     names = {name for entry in zoo_cfg.entries for name in (entry.shown_key, entry.name)}
     reasons: dict[str, str] = {}
@@ -143,7 +149,7 @@ def _outcome(
 
 
 def _overridden(flags: Mapping[str, str | None]) -> dict[str, str]:
-    """Maps each zoo.cfg key that a given flag or variable overrides to that flag's description."""
+    """Maps each zoo.cfg key that is overridden by one of `flags` to a text such as `--flag (or VARIABLE)`."""
     return {
         zoo_key: f"--{flag.name} (or {flag.variable})"
         for zoo_key, flag in FLAG_BY_ZOO_KEY.items()
@@ -152,7 +158,7 @@ def _overridden(flags: Mapping[str, str | None]) -> dict[str, str]:
 
 
 def _start(config: Config) -> str:
-    """Returns the report's last line, which gives the ports, mode and data directory of the server."""
+    """Returns the report's last line, which gives the ports, role and data directory that the server would have."""
     ensemble = config.ensemble
     others = 0 if ensemble is None else len({part.partition("=")[0] for part in ensemble.initial_cluster.split(",")})
     mode = "standalone" if ensemble is None else "leader" if others == 1 else f"one of {others} members"

@@ -6,7 +6,7 @@ from zkbridge.config.table import settings
 
 
 def ensemble_settings(sources: Sources) -> EnsembleSettings | None:
-    """Returns the ensemble that the flags describe, or None without --initial-cluster and --listen-peer-urls."""
+    """Returns the ensemble settings, or None if neither --initial-cluster nor --listen-peer-urls is set."""
     cluster = sources.text(settings.INITIAL_CLUSTER)
     listened = sources.text(settings.LISTEN_PEER_URLS)
     if not cluster and not listened:
@@ -28,7 +28,7 @@ def settings_of(
     listened: tuple[str, ...],
     learners: frozenset[str] = frozenset(),
 ) -> EnsembleSettings:
-    """Combines the caller's member names and URLs with the remaining ensemble flags."""
+    """Builds the ensemble settings from the given member names and peer URLs. All other values come from the flags."""
     return EnsembleSettings(
         name=name,
         initial_cluster=cluster,

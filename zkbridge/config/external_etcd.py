@@ -1,4 +1,4 @@
-"""Reads the settings of external mode: `--etcd-endpoints` and the related flags."""
+"""Reads the settings for keeping the tree in an external etcd cluster: `--etcd-endpoints` and the related flags."""
 
 import re
 from dataclasses import dataclass
@@ -45,7 +45,7 @@ def endpoints_of(text: str) -> tuple[str, ...]:
 
 
 def external_etcd(sources: Sources) -> ExternalEtcd | None:
-    """Returns the settings of the external etcd cluster, or None without --etcd-endpoints."""
+    """Returns the settings of the external etcd cluster, or None if --etcd-endpoints is not set."""
     text = sources.text(settings.ETCD_ENDPOINTS)
     files = {setting.flag_name: path for setting in _FILE_SETTINGS if (path := sources.text(setting))}
     if not text:

@@ -1,7 +1,8 @@
 """Builds a validated `Config` from the flags, the environment and the zoo.cfg, or reports every error in them.
 
-Precedence, highest first: the flag, its `ZKBRIDGE_` variable, the file that --config names, JVM flags, the default.
-With a file, an absent key has ZooKeeper's default. Without one, a few defaults are more convenient for development.
+The order of precedence, highest first, is: a flag, the flag's `ZKBRIDGE_` variable, the zoo.cfg, JVM flags, the
+default. A server with a zoo.cfg has ZooKeeper's defaults. Without a zoo.cfg, a few defaults are more convenient for
+development.
 """
 
 import os
@@ -49,7 +50,7 @@ __all__ = [
 def load_config(flags: Mapping[str, str | None], environment: Mapping[str, str] = os.environ) -> Config:
     """Reads the zoo.cfg, the JVM flags and `myid`, and builds the configuration. Raises ConfigError.
 
-    `flags` maps `Flag.key` to the text of the flag or its variable. A switch is "true" or "false".
+    `flags` maps a flag's identifier, such as `data_dir`, to its unparsed value. A boolean flag has "true" or "false".
     """
     path = flags.get("config")
     zoo_cfg, asked = read_settings(path, environment)
@@ -57,9 +58,10 @@ def load_config(flags: Mapping[str, str | None], environment: Mapping[str, str] 
 
 
 def read_settings(path: str | None, environment: Mapping[str, str]) -> tuple[ZooCfg, list[AskedRestriction]]:
-    """Returns the zoo.cfg merged with the JVM flags, and the access restrictions in container image variables.
+    """Reads the zoo.cfg at `path` and the environment. Raises ConfigError if a file cannot be read.
 
-    Raises ConfigError if a file cannot be read.
+    Returns the zoo.cfg merged with the JVM flags, and the access restrictions that the environment variables of
+    ZooKeeper container images request.
     """
     zoo_cfg = with_jvm_flags(None if path is None else read_zoo_cfg_file(path), path, environment)
     try:
@@ -133,7 +135,7 @@ def build_config(
 
 
 def _with_session_timeouts(config: Config, sources: Sources) -> Config:
-    """Sets the bounds of the session timeout, whose defaults depend on the tick."""
+    """Returns `config` with the minimum and maximum session timeout set. Their defaults are multiples of tickTime."""
     timeout_min = sources.number(settings.MIN_SESSION_TIMEOUT)
     timeout_max = sources.number(settings.MAX_SESSION_TIMEOUT)
     # As in ZooKeeper, -1 selects the default. So does 0, which would expire a session at once.
@@ -166,15 +168,19 @@ def _check_store(config: Config, sources: Sources) -> None:
 
 
 def _has_data(data_dir: Path) -> bool:
-    """Returns True if the directory holds a store, or the file `initialize` that permits creating one.
+    """Returns True if the directory holds etcd data, or the marker file `initialize` that permits an empty start.
 
-    ZooKeeper differs: without either it starts and serves no client, and it deletes the file `initialize`.
+    With `db.autocreate=false`, this server does not start without one of the two. ZooKeeper starts but serves no
+    client. Unlike ZooKeeper, this server does not delete the marker file.
     """
     return (data_dir / "member").exists() or (data_dir / "initialize").exists()
 
 
 def _with_messages(config: Config, sources: Sources, zoo_cfg: ZooCfg) -> Config:
-    """Adds the collected warnings and notes to the configuration, or raises the errors. Masks secrets in both."""
+    """Returns `config` with the warnings and informational messages to log at startup.
+
+    Raises ConfigError instead if any error was collected. Secrets are masked in the errors and warnings.
+    """
     path = sources.path
     warnings = (*(zoo_cfg.locate(text, path) for text in sources.warnings), *map(mask_text, zoo_cfg.launch_warnings))
     errors = (*map(mask_text, zoo_cfg.launch_refusals), *(zoo_cfg.locate(text, path) for text in sources.errors))
@@ -210,7 +216,7 @@ def _on_ipv4_only(config: Config) -> Config:
 
 
 def _notes(zoo_cfg: ZooCfg, tls: TlsSettings | None, sasl: SaslSettings | None) -> tuple[str, ...]:
-    """Returns the log messages about keys without an effect, including the keys of a disabled TLS or SASL."""
+    """Returns the log messages about zoo.cfg keys that have no effect, such as TLS keys on a server without TLS."""
     unused = (
         unused_tls_keys_note(zoo_cfg.settings) if tls is None else "",
         unused_sasl_keys_note(zoo_cfg.settings) if sasl is None else "",

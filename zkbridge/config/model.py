@@ -1,6 +1,7 @@
 """`Config`, the validated configuration of a server.
 
-A field that is declared with `from_setting` holds that setting's value. `load` computes the other fields.
+A field whose default is `from_setting(X)` receives the configured value of the setting X. The module `config.load`
+computes all other fields.
 """
 
 from dataclasses import dataclass
@@ -42,13 +43,16 @@ class Config:
     any_sasl_user: str = from_setting(settings.ANY_SASL_USER)
     etcd_addr: str = from_setting(settings.ETCD_ADDR)
     external_etcd: ExternalEtcd | None = None
-    """The etcd cluster that holds the tree in external mode; None if the store is embedded."""
+    """The external etcd cluster that holds the tree; None if the server uses its embedded etcd store."""
     ensemble: EnsembleSettings | None = None
-    """The cluster settings of the embedded store in ensemble mode; None in the other modes."""
+    """The cluster settings of this server's embedded etcd member; None if the server is not in an ensemble."""
     log_level: str = from_setting(settings.LOG_LEVEL)
     prefix: str = from_setting(settings.PREFIX)
     server_id: int = settings.SERVER_ID.default
-    """The top byte of session ids. It is 0 in an ensemble without server.N lines, where the member id decides."""
+    """The top byte of the session ids that this server creates.
+
+    In an ensemble without server.N lines the field is 0, and the byte is derived from the etcd member id instead.
+    """
     tick_time_ms: int = from_setting(settings.TICK_TIME)
     min_session_timeout_ms: int = SESSION_TIMEOUT_MIN_TICKS * settings.TICK_TIME.default
     max_session_timeout_ms: int = SESSION_TIMEOUT_MAX_TICKS * settings.TICK_TIME.default
@@ -69,9 +73,12 @@ class Config:
     digest_algorithm: str = from_setting(settings.DIGEST_ALGORITHM)
     skip_acl: bool = from_setting(settings.SKIP_ACL)
     enforced_schemes: frozenset[str] = frozenset()
-    """The schemes in one of which a client must have an identity. If empty, anonymous clients are served."""
+    """The authentication schemes of which every client must use at least one. Empty allows anonymous clients."""
     ensemble_names: frozenset[str] | None = None
-    """The names that an auth packet of the scheme `ensemble` may carry. None disables the scheme; empty allows any."""
+    """The ensemble names that a client may send with addAuth in the scheme `ensemble`.
+
+    None disables the scheme, and an empty set allows any name.
+    """
     offers_read_only: bool = from_setting(settings.READ_ONLY_MODE)
     reconfig_enabled: bool = from_setting(settings.RECONFIG_ENABLED)
     enforce_quota: bool = from_setting(settings.ENFORCE_QUOTA)
@@ -80,15 +87,15 @@ class Config:
     metrics: MetricsSettings | None = None
     """The metrics port's settings; None if it is disabled."""
     quorum_peer: QuorumPeer | None = None
-    """This server's entry in an ensemble of server.N lines; None if the zoo.cfg describes no ensemble."""
+    """This server's server.N line and quorum settings; None if the zoo.cfg describes no ensemble."""
     compaction_retention_s: int = from_setting(settings.COMPACTION_RETENTION)
     wal_segment_bytes: int = from_setting(settings.WAL_SEGMENT_BYTES)
     warnings: tuple[str, ...] = ()
     """Log messages about settings that are unknown or unsupported."""
     notes: tuple[str, ...] = ()
-    """Log messages that list the keys without an effect, one message for each reason."""
+    """Informational log messages about zoo.cfg keys that have no effect. Keys with the same reason share a message."""
     initial_text: str = ""
-    """The text of the zoo.cfg at startup with its secrets masked, for the AdminServer; empty without a file."""
+    """The text of the zoo.cfg at startup, with secrets masked, for the AdminServer. Empty if there is no file."""
     max_response_bytes: int = from_setting(settings.MAX_RESPONSE_BYTES)
 
     def auth_rules(self) -> AuthRules:

@@ -1,7 +1,7 @@
-"""Derives a standalone server or an ensemble member from the `server.N` lines.
+"""Decides from the `server.N` lines of a zoo.cfg whether the server is standalone, and configures its Raft member.
 
-    server.1=zoo1:2888:3888;2181      the member `server.1` of the store's cluster, at http://zoo1:2888
-    server.4=zoo4:2888:3888:observer  a learner
+    server.1=zoo1:2888:3888;2181      a voting Raft member named `server.1`, with the peer URL http://zoo1:2888
+    server.4=zoo4:2888:3888:observer  a Raft learner
 
 Members replicate and elect on the quorum port, so the election port is not opened. As in ZooKeeper, a single
 participant is a standalone server, unless `standaloneEnabled=false` makes it an ensemble of one.
@@ -31,7 +31,7 @@ __all__ = ["QuorumPeer", "check_quorum_auth", "member_name", "peer_url", "quorum
 
 EVERY_INTERFACE: Final = "0.0.0.0"
 MY_ID_MAX: Final = 2**63 - 1
-"""ZooKeeper reads the id as a Java long."""
+"""The largest id that the file `myid` may hold. ZooKeeper reads the id as a Java long."""
 RESOLVE_TIMEOUT_S: Final = 30.0
 _RESOLVE_PAUSE_S: Final = 0.5
 
@@ -54,7 +54,7 @@ class QuorumPeer:
 def quorum_of(
     sources: Sources, members: Mapping[str, str], my_id: int | None
 ) -> tuple[ServerLine | None, QuorumPeer | None, EnsembleSettings | None]:
-    """Returns this server's server.N line, its quorum settings and the store's cluster settings.
+    """Returns this server's server.N line, its ZooKeeper quorum settings and the settings of its embedded etcd member.
 
     The last two are None for a standalone server. Adds any problems to `sources.errors`.
     """
@@ -95,12 +95,12 @@ def check_quorum_auth(sources: Sources) -> None:
 
 
 def member_name(server_id: int) -> str:
-    """Returns the member name that a server.N has in the store's cluster."""
+    """Returns the etcd member name of the server with this ZooKeeper server id."""
     return f"server.{server_id}"
 
 
 def peer_url(host: str, port: int, scheme: str = "http") -> str:
-    """Builds a member's peer URL, which also identifies the member in the store's cluster."""
+    """Builds an etcd peer URL. The URL also identifies the member in the cluster."""
     return f"{scheme}://{bracketed(host)}:{port}"
 
 
@@ -123,7 +123,10 @@ def _has_quorum(membership: Membership, is_standalone: bool) -> bool:
 
 
 def _own_line(membership: Membership, my_id: int | None, limits: list[int]) -> ServerLine:
-    """Returns the server.N line that `my_id` selects. Raises MembershipError if the line or a limit is missing."""
+    """Returns the server.N line whose N is `my_id`.
+
+    Raises MembershipError if there is no such line, or if `limits` (initLimit and syncLimit) contains an unset value.
+    """
     count = len(membership.lines)
     why = "standaloneEnabled=false" if count == 1 else f"an ensemble of {count}"
     for key, limit in zip(("initLimit", "syncLimit"), limits, strict=True):
@@ -145,9 +148,10 @@ def _own_line(membership: Membership, my_id: int | None, limits: list[int]) -> S
 def _ensemble(
     sources: Sources, membership: Membership, own: ServerLine, addresses: Mapping[str, str]
 ) -> EnsembleSettings:
-    """Converts the server.N lines into the store's cluster settings. Raises MembershipError for unsupported features.
+    """Converts the server.N lines into the cluster settings of the embedded etcd member.
 
-    `addresses` maps each of this server's host names to the address on which to listen.
+    `addresses` maps each of this server's host names to the address on which to listen. Raises MembershipError for
+    unsupported features.
     """
     if membership.groups and len(membership.lines) > 1:
         raise MembershipError(
@@ -179,15 +183,19 @@ def _ensemble(
 
 
 def _listen_urls(own: ServerLine, addresses: Mapping[str, str], scheme: str) -> tuple[str, ...]:
-    """Returns the peer URLs to listen on. An unresolved name stays in its URL, which the store then rejects."""
+    """Returns the etcd peer URLs on which this server listens.
+
+    A host name that has not resolved stays in its URL. The embedded etcd member refuses to listen on such a URL.
+    """
     return tuple(dict.fromkeys(peer_url(addresses[host] or host, port, scheme) for host, port, _ in own.addresses))
 
 
 def wait_own_addresses(peer: QuorumPeer, ensemble: EnsembleSettings) -> EnsembleSettings:
-    """Waits until this server's names resolve, which can take a while after a pod's start. Raises ConfigError.
+    """Waits until this server's host names resolve, and returns `ensemble` with the resolved addresses to listen on.
 
-    Listening on all interfaces instead would open the quorum port to networks that the file does not name.
-    ZooKeeper retries three times and exits (QuorumCnxManager.Listener).
+    DNS can lag after a Kubernetes pod starts. Raises ConfigError after RESOLVE_TIMEOUT_S. Listening on all interfaces
+    instead would open the quorum port to networks that the zoo.cfg does not list. ZooKeeper retries three times and
+    exits (QuorumCnxManager.Listener).
     """
     deadline = time.monotonic() + RESOLVE_TIMEOUT_S
     while True:
@@ -212,9 +220,10 @@ def _is_wildcard(host: str) -> bool:
 
 
 def _dialed(host: str, is_own: bool) -> str:
-    """Returns the host at which to reach a member. A wildcard address means this machine.
+    """Returns the host to put into a member's peer URL, given the host in the member's server.N line.
 
-    For this server's own line, the machine's name is a placeholder until another member reports the real address.
+    Only a wildcard such as 0.0.0.0 is replaced. In another server's line it becomes the loopback address. In this
+    server's own line it becomes the machine's host name, until another member reports the real address.
     """
     if not _is_wildcard(host):
         return host

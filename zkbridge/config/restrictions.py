@@ -1,7 +1,7 @@
-"""Checks that the server enforces every access restriction in its configuration, or else refuses to start.
+"""Prevents startup if the configuration requests an access restriction that the server would not enforce.
 
-The tables in `config.table` decide this for most keys. This module covers the keys and flags whose effect depends on
-the server's ports, and the variables of other ZooKeeper images.
+The tables in `config.table` cover most zoo.cfg keys. This module covers the keys and flags whose effect depends on the
+server's ports, and the environment variables of other ZooKeeper container images.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -26,7 +26,10 @@ _QUORUM_KEYS: Final = ("sslQuorum", "quorum.auth.", _QUORUM)
 
 @dataclass(frozen=True, slots=True)
 class Exposure:
-    """The ports that a server would open and the limits on them. A host of "" is all interfaces; None is no port."""
+    """The ports that a server would open with its configuration, and the access limits on those ports.
+
+    A host of "" means all interfaces. A host of None means that the port stays closed.
+    """
 
     client_host: str | None
     has_tls: bool
@@ -39,7 +42,7 @@ class Exposure:
 
 
 def check_restrictions(sources: Sources, asked: Sequence[AskedRestriction], exposure: Exposure) -> None:
-    """Adds an error for each restriction that the server would not enforce."""
+    """Adds an error to `sources` for each requested access restriction that the server would not enforce."""
     settings = sources.key_values
     faults = list(_quorum_faults(settings, exposure.ensemble))
     if exposure.has_tls or (exposure.ensemble is not None and _has_peer_tls(exposure.ensemble)):
@@ -60,7 +63,7 @@ def check_restrictions(sources: Sources, asked: Sequence[AskedRestriction], expo
 
 
 def _flag_faults(sources: Sources, exposure: Exposure) -> Iterator[str]:
-    """Yields an error for each flag that requires certificates on a port that would not request them."""
+    """Yields an error for each flag that demands TLS certificates on a port where the server would not ask for any."""
     if not exposure.has_tls and (sources.flag(CLIENT_AUTH) or "").lower() == "need":
         yield "--client-auth need: no port uses TLS; give --secure-client-addr, or remove the flag"
     ensemble = exposure.ensemble
@@ -81,7 +84,7 @@ def _flag_faults(sources: Sources, exposure: Exposure) -> Iterator[str]:
 
 
 def _asks_for_certificates(ensemble: EnsembleSettings) -> bool:
-    """Returns True if the peer port requires client certificates. With --peer-auto-tls it accepts any caller."""
+    """Returns True if the peer port requires client certificates. A port with only --peer-auto-tls does not."""
     return bool(ensemble.peer_cert_file) and (ensemble.peer_client_cert_auth or bool(ensemble.peer_trusted_ca_file))
 
 
@@ -90,7 +93,10 @@ def _has_peer_tls(ensemble: EnsembleSettings) -> bool:
 
 
 def _quorum_faults(settings: Mapping[str, str], ensemble: EnsembleSettings | None) -> Iterator[tuple[str, str]]:
-    """Yields the key and the reason for each quorum port protection that the --peer- flags do not provide."""
+    """Yields (key, reason) for each zoo.cfg key that protects the quorum port but would not be enforced.
+
+    This server protects that port only through etcd's `--peer-*` flags, so such a key needs the equivalent flags.
+    """
     if ensemble is None:
         return
     if not is_off(settings.get("quorum.auth.enableSasl", "")):
@@ -121,7 +127,10 @@ def _quorum_faults(settings: Mapping[str, str], ensemble: EnsembleSettings | Non
 
 
 def _holds(asked: AskedRestriction, exposure: Exposure) -> bool:
-    """Returns True if the server already satisfies an image variable's restriction, although its key is not set."""
+    """Returns True if the server already enforces the restriction that a container image's variable requests.
+
+    The caller has checked that the equivalent zoo.cfg key is not set.
+    """
     name, value = asked.key, asked.value
     key = find_key(name)
     assert key is not None, name

@@ -1,4 +1,4 @@
-"""Reads the SASL settings for clients. `sasl_users` reads the JAAS file that they name.
+"""Reads the SASL settings for clients, including the path of the JAAS file. `sasl_users` reads that file.
 
 Source: ZooKeeper ServerCnxnFactory.configureSaslLogin, ZooKeeperServer.processSasl, SASLAuthenticationProvider.
 """
@@ -18,7 +18,7 @@ _SASL_PREFIXES: Final = ("sasl.serverconfig", "SASLAuthenticationProvider.", "su
 
 @dataclass(frozen=True, slots=True)
 class SaslSettings:
-    """The location of the SASL users, and the treatment of clients that fail to authenticate."""
+    """The JAAS file that lists the SASL users, and the treatment of clients that fail to authenticate."""
 
     jaas_path: str
     section: str = settings.JAAS_SECTION.default
@@ -42,7 +42,10 @@ def sasl_settings(sources: Sources) -> SaslSettings | None:
 
 
 def unused_sasl_keys_note(keys: Iterable[str]) -> str:
-    """Returns a log message that lists the SASL keys of a server without a JAAS file, or "" if there are none."""
+    """Returns a log message that lists the SASL-related zoo.cfg keys among `keys`, or "" if there are none.
+
+    It is for a server without a JAAS file, on which these keys have no effect.
+    """
     found = [key for key in keys if key.startswith(_SASL_PREFIXES)]
     reason = f"SASL is disabled, because {settings.JAAS_CONFIG.key} is not set"
     return f"{', '.join(found)}: no effect here: {reason}" if found else ""

@@ -13,7 +13,7 @@ SUPER: Final = "super"
 
 
 def read_users(settings: SaslSettings) -> dict[str, str]:
-    """Returns the password of each SASL user. Raises ConfigError with the file, the line and the remedy."""
+    """Returns the password of each SASL user. Raises a ConfigError that gives the file, the line and how to fix it."""
     path = settings.jaas_path
     try:
         # Java decodes the file as UTF-8 and replaces each invalid byte, also in a password.

@@ -1,4 +1,7 @@
-"""Reads each setting from its first source: the flag or its variable, the zoo.cfg and JVM flags, or the default."""
+"""Looks up the value of each setting in order of precedence.
+
+The order is: the flag or its environment variable, then the zoo.cfg, then JVM flags, then the default.
+"""
 
 import re
 from collections.abc import Mapping
@@ -18,9 +21,9 @@ class ConfigError(Exception):
 
 
 class Sources:
-    """Reads and validates settings, and collects all problems in `errors` and `warnings`.
+    """Looks up settings in the flags and the zoo.cfg, and collects all problems in `errors` and `warnings`.
 
-    A malformed value in the zoo.cfg was reported when the file was parsed, so it counts as absent here.
+    A malformed zoo.cfg value counts as absent, because the zoo.cfg parser has already reported it.
     """
 
     def __init__(self, flags: Mapping[str, str | None], zoo_cfg: ZooCfg | None, path: str) -> None:
@@ -34,16 +37,19 @@ class Sources:
         self.warnings: Final[list[str]] = [f"{path}: {warning}" for warning in (zoo_cfg.warnings if zoo_cfg else ())]
 
     def field_values(self, cls: type) -> dict[str, Any]:
-        """Reads the dataclass's `from_setting` fields, and returns them as arguments for its constructor."""
+        """Returns constructor arguments for the dataclass `cls`: the configured value of each field that has a setting.
+
+        Such a field is declared as `name: T = from_setting(SETTING)`.
+        """
         return {name: self._read(setting) for name, setting in settings_of_fields(cls).items()}
 
     def flag(self, setting: Setting[Any]) -> str | None:
-        """Returns the unparsed value of the setting's flag or variable, or None if neither is set."""
+        """Returns the unparsed value of the setting's flag or environment variable, or None if neither is set."""
         text = self._flags.get(setting.flag_key)
         return None if text is None else text.strip()
 
     def has_flag_for(self, zoo_key: str) -> bool:
-        """Returns True if a flag or its variable overrides the zoo.cfg key."""
+        """Returns True if a flag or environment variable is set that overrides the zoo.cfg key."""
         flag = FLAG_BY_ZOO_KEY.get(zoo_key)
         return flag is not None and self._flags.get(flag.key) is not None
 
@@ -58,7 +64,10 @@ class Sources:
         return self._default(setting) if text is None else text
 
     def host(self, setting: Setting[str]) -> str:
-        """Returns a listen address, or "" if it is unset. As in Java, an empty value means the loopback address."""
+        """Returns the value of a listen-address setting, or "" if the setting is absent.
+
+        As in Java, a setting that is present but empty means 127.0.0.1.
+        """
         text = self.given(setting)
         return "" if text is None else text or "127.0.0.1"
 
@@ -97,7 +106,10 @@ class Sources:
         return self._default(setting) if parsed is None else parsed
 
     def choice(self, setting: Choice) -> str:
-        """Returns the choice that the value names, ignoring case. Any other value adds an error."""
+        """Returns the item of `setting.choices` that equals the configured value, ignoring case.
+
+        If no item matches, adds an error and returns the default.
+        """
         text = self.given(setting)
         if text is None:
             return self._default(setting)
@@ -118,7 +130,7 @@ class Sources:
         return setting.file_default if self.has_file and setting.file_default is not None else setting.default
 
     def _origin(self, setting: Setting[Any]) -> str:
-        """Names the flag or the key that supplied the setting's value, for a message."""
+        """Returns the name of the flag or zoo.cfg key that supplied the setting's value, for an error message."""
         if self.flag(setting) is None:
             return f"{self.path}: {setting.key}"
         return f"--{setting.flag_name} (or {flag_of(setting).variable})"

@@ -1,4 +1,4 @@
-"""Reads the TLS settings for clients. The package `zkbridge.tls` loads the files that they name.
+"""Reads the TLS settings for clients. The package `zkbridge.tls` loads the key store and the trust store.
 
 Source: ZooKeeper ClientX509Util, X509Util, QuorumPeerConfig.parseProperties, NettyServerCnxnFactory.
 """
@@ -44,7 +44,7 @@ class TlsSettings:
     host: str = ""
     """The address on which the dedicated TLS port listens; empty for all interfaces."""
     port: int | None = None
-    """The dedicated TLS port; None if there is none, in which case `is_mixed` is true."""
+    """The TLS-only client port. If None, the regular client port accepts both TLS and plaintext (`is_mixed`)."""
     is_mixed: bool = from_setting(settings.PORT_UNIFICATION)
     client_auth: str = from_setting(settings.CLIENT_AUTH)
     protocols: tuple[str, ...] = TLS_PROTOCOLS
@@ -95,7 +95,10 @@ def tls_settings(sources: Sources) -> TlsSettings | None:
 
 
 def unused_tls_keys_note(keys: Iterable[str]) -> str:
-    """Returns a log message that lists the TLS keys of a server without a TLS port, or "" if there are none."""
+    """Returns a log message that lists the TLS-related zoo.cfg keys among `keys`, or "" if there are none.
+
+    It is for a server without a TLS port, on which these keys have no effect.
+    """
     found = [key for key in keys if key.startswith(_TLS_PREFIXES) and not key.startswith(_NEVER_USED_PREFIXES)]
     if not found:
         return ""
@@ -124,7 +127,7 @@ def _store(sources: Sources, location: Text, password: Text, password_path: Text
 
 
 def _protocols(sources: Sources) -> tuple[str, ...]:
-    """Returns the TLS versions to accept. The default is both versions, as ZooKeeper's guide documents."""
+    """Returns the TLS versions to accept. The default is TLS 1.2 and 1.3, as ZooKeeper's guide documents."""
     setting = settings.TLS_ENABLED_PROTOCOLS if sources.text(settings.TLS_ENABLED_PROTOCOLS) else settings.TLS_PROTOCOL
     names = comma_list(sources.text(setting)) or TLS_PROTOCOLS
     unknown = [name for name in names if name not in TLS_PROTOCOLS]

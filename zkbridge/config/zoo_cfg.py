@@ -1,7 +1,7 @@
 """Parses a zoo.cfg and classifies each line as accepted, ignored or refused, using the keys in `config.table`.
 
-ZooKeeper sets a key that it does not know as the system property `zookeeper.<key>`. Its guide and JVM flags spell
-those keys with the prefix, so both spellings are accepted here.
+ZooKeeper's parser stores a key that it does not know as the system property `zookeeper.<key>`. ZooKeeper's guide and
+JVM flags spell such keys with that prefix, so this parser accepts every key with and without the prefix.
 
 Source: ZooKeeper QuorumPeerConfig.parseProperties.
 """
@@ -39,7 +39,10 @@ HAS_NO_EFFECT: Final = "has no effect"
 """The phrase by which `config check` recognizes a warning about an ignored line."""
 _UNKNOWN: Final = "this key is unknown and is ignored"
 _SUGGESTION_LINES_MAX: Final = 500
-"""The number of lines that get spelling suggestions. Each takes milliseconds, and a longer file is rarely a zoo.cfg."""
+"""Only unknown keys up to this line number get a spelling suggestion.
+
+A suggestion takes milliseconds, and a longer file is rarely a zoo.cfg.
+"""
 _EMPTY_IS_UNSET: Final = ("ssl.", "authProvider", "admin.")
 """Prefixes of the keys whose empty value ZooKeeper treats as absent. For other keys an empty value has a meaning."""
 
@@ -48,11 +51,12 @@ _EMPTY_IS_UNSET: Final = ("ssl.", "authProvider", "admin.")
 class Entry:
     """One zoo.cfg line or JVM system property, with the result of validating it.
 
-    - `written` is the key as spelled, and `name` is the key without the prefix `zookeeper.`.
-    - `key` is None if the key is unknown or the entry is ignored.
-    - `refusal` and `warning` describe a problem without naming the key. They are empty if there is none.
-    - `shown_key` is `written`, or a mask if that may be a password.
-    - `origin` names the variable and script of a system property. It is empty for a line.
+    - `written` is the key as the user spelled it, and `name` is the key without the prefix `zookeeper.`.
+    - `key` is the key's declaration. It is None if the key is unknown or the entry is ignored.
+    - `refusal` is an error that prevents startup, and `warning` is a warning. Either may be empty. Neither text
+      includes the key.
+    - `shown_key` is the key for display. It is masked if the supposed key may be a stray password.
+    - `origin` names the variable and script that set a system property. It is empty for a zoo.cfg line.
     """
 
     line: int
@@ -74,7 +78,11 @@ class Entry:
 
     @property
     def is_zookeepers_form(self) -> bool:
-        """True if ZooKeeper reads the key in this spelling from this source. zkbridge reads every spelling."""
+        """True if ZooKeeper would honor this entry as it is spelled, with or without the prefix `zookeeper.`.
+
+        ZooKeeper accepts one spelling in a zoo.cfg and one as a system property. zkbridge accepts both spellings in
+        both.
+        """
         is_bare = self.key is not None and self.key.is_bare
         has_prefix = self.written.startswith(PREFIX)
         return has_prefix != is_bare if self.origin else not has_prefix and not is_bare
@@ -84,8 +92,8 @@ class Entry:
 class ZooCfg:
     """A parsed and validated zoo.cfg, possibly merged with JVM system properties.
 
-    `settings` maps each known, accepted key to its unparsed value. `refusals` and `warnings` are messages that start
-    with the key. `notes` lists the keys without an effect, one message for each reason.
+    `settings` maps each known, accepted key to its unparsed value. `refusals` are errors that prevent startup. Errors
+    and `warnings` start with the key. `notes` are informational messages about keys that have no effect.
     """
 
     settings: dict[str, str] = field(repr=False)
@@ -95,18 +103,24 @@ class ZooCfg:
     """The trimmed values of the membership keys: `server.N`, `group.N`, `weight.N` and `version`."""
     notes: tuple[str, ...] = ()
     entries: tuple[Entry, ...] = ()
-    """The system properties in the JVM's order, then all lines in the file's order."""
+    """All parsed settings: the JVM system properties in the JVM's order, then the zoo.cfg lines in file order."""
     winners: dict[str, Entry] = field(default_factory=dict)
-    """The entry that takes effect for each key."""
+    """For each key, the zoo.cfg line or JVM system property that takes effect if the key is set more than once."""
     shown_text: str | None = ""
     """The file's text with its secrets masked; None if there are only system properties and no file."""
     launch_refusals: tuple[str, ...] = ()
-    """Errors about launch scripts and JVM flags. The next two attributes hold their warnings and notes."""
+    """Errors in launch scripts and JVM flags that prevent startup.
+
+    `launch_warnings` and `launch_notes` hold the warnings and informational messages from the same inputs.
+    """
     launch_warnings: tuple[str, ...] = ()
     launch_notes: tuple[str, ...] = ()
 
     def locate(self, message: str, path: str) -> str:
-        """Masks the secrets in a message. For a key from a JVM flag, replaces `path` with the flag's origin."""
+        """Prepares a message of the form `path: key: reason` for display, and masks the secrets in it.
+
+        If a JVM flag set the key, `path` is replaced by the variable or script that set the flag.
+        """
         entry = self.winners.get(message.removeprefix(f"{path}: ").partition(": ")[0].removeprefix(PREFIX))
         if entry is not None and entry.shown_value not in (entry.value, MASK):
             message = message.replace(repr(entry.value.strip()), repr(entry.shown_value))
@@ -140,9 +154,10 @@ def with_properties(zoo_cfg: ZooCfg | None, properties: Sequence[Entry]) -> ZooC
 
 
 def _merged(entries: Sequence[Entry]) -> ZooCfg:
-    """Builds a ZooCfg in which the last entry of each key takes effect.
+    """Builds a ZooCfg from zoo.cfg lines and system properties. If a key is repeated, its last entry takes effect.
 
-    The exception is a spelling that ZooKeeper ignores: it does not override a system property that ZooKeeper reads.
+    There is one exception. An entry that ZooKeeper would ignore, because of a wrong or missing `zookeeper.` prefix,
+    does not override a system property that ZooKeeper would honor.
     """
     winners: dict[str, Entry] = {}
     for entry in entries:
@@ -168,7 +183,10 @@ def _merged(entries: Sequence[Entry]) -> ZooCfg:
 
 
 def _contradicts(earlier: Entry, later: Entry) -> bool:
-    """Returns True if a line that ZooKeeper ignores would change an access setting that ZooKeeper reads."""
+    """Returns True if two entries give different values to an access-control key and ZooKeeper honors only `earlier`.
+
+    ZooKeeper ignores `later` if it has a wrong or missing `zookeeper.` prefix.
+    """
     is_about_access = later.key is not None and (later.key.restricts or later.key.grants)
     is_other_value = earlier.value.strip() != later.value.strip()
     return is_about_access and is_other_value and earlier.is_zookeepers_form and not later.is_zookeepers_form
@@ -183,7 +201,7 @@ def _is_unset(entry: Entry) -> bool:
 
 
 def _shown_text(text: str, entries: Sequence[Entry]) -> str:
-    """Returns the file's text with its secrets masked, including comments that may contain one."""
+    """Returns the zoo.cfg text with its secrets masked. A comment that may contain a secret is masked too."""
     lines = re.findall(r"[^\r\n]*(?:\r\n|\r|\n)|[^\r\n]+", text)
     shown = [f"# {MASK}\n" if resembles_secret(line) or mask_text(line) != line else line for line in lines]
     for entry in entries:
@@ -199,7 +217,7 @@ def _shown_text(text: str, entries: Sequence[Entry]) -> str:
 
 
 def is_about_members(name: str) -> bool:
-    """Returns True for the membership keys, which are the keys allowed in a dynamic configuration file."""
+    """Returns True for `server.N`, `group.N`, `weight.N` and `version`: the keys of a dynamic configuration file."""
     return (name.startswith(("server.", "group", "weight")) and name != "server.realm") or name == "version"
 
 
@@ -211,7 +229,8 @@ def is_off(value: str) -> bool:
 def entry_of(one: Property, *, is_key_shown: bool) -> Entry:
     """Validates one zoo.cfg line or system property.
 
-    If `is_key_shown` is false, an unknown key that resembles no known key is masked, because it may be a password.
+    If `is_key_shown` is false, the key may be a stray password. It is then masked in messages, unless it is a known key
+    or resembles one.
     """
     written = one.key.strip()
     name = written.removeprefix(PREFIX)
@@ -227,7 +246,10 @@ def entry_of(one: Property, *, is_key_shown: bool) -> Entry:
 
 
 def _meant_key(name: str) -> str | None:
-    """Suggests a key for an unknown name. A name that resembles a flag yields that flag's key, or else the flag."""
+    """Returns a "did you mean" suggestion for an unknown zoo.cfg key, or None.
+
+    If the name resembles a command-line flag, the suggestion is the flag's zoo.cfg key, or the flag if it has no key.
+    """
     aliases = {flag.name: flag.zoo_key or f"the flag --{flag.name}" for flag in FLAGS}
     return closest(name, (key.name for key in KEYS), aliases)
 
@@ -264,7 +286,7 @@ def _fault(key: ZooKey, value: str) -> str:
 
 
 def _fallback(key: ZooKey, value: str) -> str:
-    """Returns a warning for a malformed value that ZooKeeper silently replaces, or "" for any other value."""
+    """Returns a warning for a malformed value that ZooKeeper silently treats as the default or false, else ""."""
     match key.kind:
         case Kind.PROPERTY_INT if key.outcome is Outcome.WORKS and read_number(key.kind, value) is None:
             return f"{value!r} is not a whole number, so the default applies, as in ZooKeeper"
@@ -314,7 +336,7 @@ def java_int(text: str) -> int | None:
 
 
 def _notes(entries: Collection[Entry]) -> Iterator[str]:
-    """Yields log messages that list the keys without an effect, one message for each reason."""
+    """Yields log messages about the zoo.cfg keys that have no effect. Keys with the same reason share a message."""
     keys_of: dict[str, list[str]] = {}
     for entry in entries:
         if entry.key is not None and entry.key.outcome is Outcome.NO_EFFECT and not entry.refusal:

@@ -15,9 +15,9 @@ __all__ = ["read_my_id", "read_zoo_cfg_file"]
 
 
 def read_zoo_cfg_file(path: str) -> ZooCfg:
-    """Reads a zoo.cfg and the dynamic configuration file that it names, if any. Raises ConfigError.
+    """Reads a zoo.cfg and, if it sets dynamicConfigFile, that file too. Raises ConfigError.
 
-    Unlike ZooKeeper, which moves lines from one file to the other, this server never writes to either.
+    ZooKeeper moves the server.N lines from the zoo.cfg to the dynamic file. This server never writes to either file.
     """
     zoo_cfg = _read_file(path, read_zoo_cfg)
     dynamic_path = zoo_cfg.settings.get("dynamicConfigFile", "")
@@ -55,9 +55,9 @@ def _read_file(path: str, read: Callable[[str], _Content]) -> _Content:
 
 
 def read_my_id(data_dir: str | None, zoo_cfg: ZooCfg) -> int | None:
-    """Returns the id in the file `myid` in `data_dir`, or else in the zoo.cfg's dataDir.
+    """Returns the server id from the file `myid`, which is searched in `data_dir` and then in the zoo.cfg's dataDir.
 
-    Returns None if the file is missing, or if there are no server.N lines for the id to select from.
+    Returns None if neither directory has the file, or if the zoo.cfg has no server.N lines.
     """
     if not zoo_cfg.members:
         return None

@@ -27,7 +27,7 @@ class FrameSplitter:
         self._frame_bytes_max: Final = frame_bytes_max
         self._buffer = b""
         self._position = 0
-        # Bytes that continue an incomplete frame wait here until it is complete (I1).
+        # Bytes that continue an incomplete frame wait here until it is complete (invariant 1).
         self._late: Final = bytearray()
         self._wanted = _LENGTH_SIZE
 
@@ -43,7 +43,7 @@ class FrameSplitter:
         return len(self._buffer) - self._position + len(self._late)
 
     def peek(self, size: int) -> bytes:
-        """Returns up to `size` buffered bytes without consuming them. It serves to detect four-letter words."""
+        """Returns up to `size` buffered bytes without consuming them, so that a four-letter word can be detected."""
         if len(self._buffer) - self._position < size and self._late:
             self._join()
         return self._buffer[self._position : self._position + size]

@@ -1,9 +1,12 @@
 """Generates `records.py` from the jute schema: `python -m zkbridge.jute.generate [--check]`.
 
-The generated code handles a "run" (consecutive fixed-size fields and the length prefix after them) with one struct
-call, and slices strings and buffers. A nested record of fixed size, such as Stat, joins the run. `decode` and
-`decode_from` each contain the full decoder, because an extra call and tuple would cost a fifth of decoding a small
-record. Locals are named after their fields plus `_`, so that they cannot collide with a parameter.
+A "run" is a sequence of fixed-size fields plus the length prefix that follows them. A nested record of fixed size, such
+as Stat, is part of the run. The generated code packs or unpacks a whole run with one `struct` call, and reads strings
+and buffers by slicing.
+
+The generated methods `decode` and `decode_from` each contain the full decoder, because calling one from the other would
+add a fifth to the time for a small record. Generated local variables end in `_`, so that they cannot collide with a
+parameter.
 """
 
 import argparse
@@ -318,7 +321,10 @@ class _RecordWriter:
             self._locals.append(line)
 
     def _read(self, codes: str) -> str:
-        """Names the function that reads a run: a reader for one int or boolean, otherwise a struct's unpack."""
+        """Returns the name of the function that the generated code calls to read fields with the struct format `codes`.
+
+        A single int or boolean has a dedicated function. All other formats use a precompiled struct's unpack.
+        """
         if codes in _READERS:
             return _READERS[codes]
         self._runs.add(codes)
@@ -447,7 +453,7 @@ def _indent(lines: list[str], levels: int) -> list[str]:
 
 
 def main(arguments: list[str]) -> int:
-    """Writes `records.py`. With --check it only compares, and prints a diff and returns 1 if the file is stale."""
+    """Writes `records.py`. With --check it writes nothing, but prints a diff and returns 1 if the file is stale."""
     parser = argparse.ArgumentParser(prog="python -m zkbridge.jute.generate", description="Write records.py.")
     parser.add_argument("--check", action="store_true", help="write nothing, fail if the file is not up to date")
     parser.add_argument("--schema", type=Path, default=SCHEMA_PATH)

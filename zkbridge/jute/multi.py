@@ -3,12 +3,12 @@
     request:  { MultiHeader(type, false, -1) | record of that type }*  MultiHeader(-1, true, -1)
     reply:    { MultiHeader(type, false, err) | result of that type }*  MultiHeader(-1, true, -1)
 
-These records are hand-written, because the type in each header selects the record that follows. Sources: ZooKeeper
-MultiOperationRecord, MultiResponse, Op, CreateOptions.
+These records are not generated from the schema, because the type in each header selects the record that follows.
+Sources: ZooKeeper MultiOperationRecord, MultiResponse, Op, CreateOptions.
 
 Invariants:
 1. Decoding raises JuteError for the malformed lists that ZooKeeper rejects as a whole with MARSHALLINGERROR (-5).
-2. Decoding validates nothing else. The planner checks versions, TTLs, null paths and a createTTL's flags.
+2. Decoding validates nothing else. `zkbridge.plan` checks versions, TTLs, null paths and the flags of a createTTL.
 """
 
 from typing import Final, final

@@ -33,7 +33,7 @@ class Field:
 
 @final
 class Record:
-    """One record: its name, its fields in wire order, and the text of its `///` lines."""
+    """One record type of the schema: its name, its fields in wire order, and its documentation (`///` comments)."""
 
     __slots__ = ("doc", "fields", "name")
 

@@ -1,12 +1,12 @@
 """Encodes and decodes jute's primitive types.
 
-The generated code gets one precompiled struct from `layout` for each run of fixed-size fields (a length prefix ends a
-run), and slices strings and buffers. It reads a single int or boolean, such as most lengths, with `read_int` or
-`read_bool`. Compiled, these take 9 ns against the struct's 130 ns. In the plain build they are slightly slower.
+The generated record classes read consecutive fixed-size fields, up to a length prefix, with one precompiled struct from
+`layout`. They read a single int or boolean, such as most lengths, with `read_int` or `read_bool`. Compiled with mypyc,
+these two functions take 9 ns and a struct takes 130 ns. Uncompiled, they are slightly slower than a struct.
 
 Invariants:
 1. All integers are big-endian two's complement, with no padding.
-2. Given arguments of the right types, readers and layouts raise no exception other than `LAYOUT_ERROR`.
+2. Given arguments of the right types, the read functions and the structs raise no exception other than `LAYOUT_ERROR`.
 """
 
 import re
@@ -29,7 +29,7 @@ class JuteError(Exception):
 
 
 def layout(codes: str) -> struct.Struct:
-    """Compiles a big-endian struct from `i` (int), `q` (long) and `?` (boolean; any non-zero byte reads as true)."""
+    """Compiles a big-endian struct from format codes: `i` (int), `q` (long) and `?` (boolean, true if non-zero)."""
     return struct.Struct(">" + codes)
 
 
@@ -71,7 +71,8 @@ def unreasonable_length(field: str, length: int, left: int) -> JuteError:
 def decode_malformed(raw: bytes) -> str:
     """Decodes invalid UTF-8 as Java does, with one U+FFFD for each maximal invalid sequence.
 
-    For an encoded surrogate Python emits one U+FFFD per byte, but Java emits one for all three (or two, if truncated).
+    Python's decoder differs for an encoded surrogate: it emits one U+FFFD per byte. Java emits a single U+FFFD for the
+    surrogate, even if its last byte is missing.
     """
     return _ENCODED_SURROGATE.sub(_REPLACEMENT, raw).decode("utf-8", "replace")
 

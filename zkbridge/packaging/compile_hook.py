@@ -1,10 +1,10 @@
 """A hatch build hook that prepares compilation and writes the version into the finished wheel.
 
-It runs before the mypyc hook, and does four things:
-1. It adds trashcan.h to CFLAGS, so that every way of building includes it. setuptools offers no other route.
+The hook runs before the mypyc hook, and does four things:
+1. It makes the C compiler include the header trashcan.h through CFLAGS, because setuptools has no option for that.
 2. It prepends code to the setup script that the mypyc hook generates, so that C files compile in parallel.
-3. It compiles the WAL's C library. That is a plain shared library, which setuptools cannot build.
-4. After either wheel is packed, it writes the wheel's version into each package's `__version__`.
+3. It compiles the C library of the write-ahead log, because setuptools cannot build a plain shared library.
+4. After a wheel is packed, it writes the wheel's version into each package's `__version__`.
 """
 
 import os
@@ -22,10 +22,11 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 HEADER = Path(__file__).with_name("trashcan.h")
 STAMP = Path(__file__).with_name("stamp.py")
 FLAGS = "-DNDEBUG -fwrapv -fno-plt"
-"""Setuptools drops the interpreter's own flags once CFLAGS is set, so the first two are repeated here.
+"""The C compiler flags for the mypyc build.
 
-Without NDEBUG every CPython macro checks its arguments; Python's `assert` is not affected. `-fno-plt` saves a jump for
-each call into CPython.
+`-DNDEBUG` and `-fwrapv` are among Python's own flags, which setuptools drops once CFLAGS is set. Without NDEBUG, every
+CPython macro would check its arguments. NDEBUG does not affect Python's `assert`. `-fno-plt` saves a jump for each call
+into CPython.
 """
 LIBRARY = "etcdcore/storage/gil_free_writes.lib"
 BEFORE_SETUP = """\
@@ -41,7 +42,7 @@ parallel_compiler.install(CCompiler, build_ext)
 
 
 def build_library(root: Path, folder: Path) -> Path:
-    """Compiles the library that `etcdcore.storage.gil_free_writes` loads. Raises CalledProcessError."""
+    """Compiles the C library for `etcdcore.storage.gil_free_writes` into `folder`. Raises CalledProcessError."""
     source = (root / LIBRARY).with_suffix(".c")
     target = folder / Path(LIBRARY).name
     compiler = shlex.split(os.environ.get("CC") or str(sysconfig.get_config_var("CC")))
@@ -50,7 +51,7 @@ def build_library(root: Path, folder: Path) -> Path:
 
 
 class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # The configuration's type is not used.
-    """The hook that pyproject.toml registers as `custom`."""
+    """The hatch build hook (`custom` in pyproject.toml) that prepares the C compiler and sets the wheel's version."""
 
     PLUGIN_NAME = "custom"
 

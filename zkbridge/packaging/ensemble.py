@@ -2,8 +2,9 @@
 
 python3 -m zkbridge.packaging.ensemble DIRECTORY DATA_DIR [--pure] [--first-ports CLIENT ETCD PEER]
 
-Each server keeps its data and its log below DATA_DIR. A killed server is restarted after a delay. If a server fails by
-itself, all are stopped and the end of its log is printed. Ctrl-C stops all of them and keeps their data.
+Each server keeps its data and its log below DATA_DIR. A killed server is restarted after a delay. If a server exits
+with an error, all servers are stopped and the end of the failed server's log is printed. Ctrl-C stops all servers and
+keeps their data.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from zkbridge.packaging.wheels import BuildFailed, BuildKind, find_wheel
 
 COUNT = 3
 FIRST_PORTS = (2181, 2379, 2391)
-"""The first server's ports for ZooKeeper clients, etcd clients and peers. The other servers count up from them."""
+"""The first server's ports for ZooKeeper clients, etcd clients and Raft peers. Further servers use higher ports."""
 RESTART_DELAY_S = 20.0
 """How long a killed server stays down."""
 POLL_S = 0.1
@@ -50,7 +51,7 @@ class Server:
         self.process = self.start()
 
     def start(self) -> subprocess.Popen[bytes]:
-        """Starts the server in its own session, so that Ctrl-C reaches it only through this process."""
+        """Starts the server process in a new Unix session, so that the terminal's Ctrl-C does not reach it directly."""
         self.ended_s = None
         with self.log_path.open("ab") as log:
             return subprocess.Popen(self._command, stdout=log, stderr=subprocess.STDOUT, start_new_session=True)
@@ -76,7 +77,7 @@ def watch(servers: Sequence[Server], is_ending: threading.Event) -> None:
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Returns 0 after a stop by signal, or 1 if the build or a server failed."""
+    """Runs the local ensemble. Returns 0 after a stop by signal, or 1 if the build or a server failed."""
     parser = argparse.ArgumentParser(prog="python3 -m zkbridge.packaging.ensemble")
     parser.add_argument("directory", type=Path)
     parser.add_argument("data_dir", type=Path)

@@ -10,7 +10,7 @@ LAST_LINES = 12
 
 @dataclass(frozen=True, slots=True)
 class Reason:
-    """A cause of failure. If `is_in_sources` is true, building the same sources again would fail again."""
+    """The cause of a failed wheel build. If `is_in_sources` is true, building the same sources would fail again."""
 
     text: str
     is_in_sources: bool
@@ -62,7 +62,7 @@ PATTERNS = (
 
 
 def find_reason(log: str) -> Reason:
-    """Returns the cause that the log of a failed build shows."""
+    """Returns the cause of a failed wheel build, recognized from pip's output."""
     return next((reason for reason, pattern in PATTERNS if re.search(pattern, log)), UNKNOWN)
 
 

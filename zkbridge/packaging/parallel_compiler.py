@@ -1,7 +1,7 @@
 """Makes setuptools compile the C files of one extension in parallel.
 
-The setup script of the mypyc hook imports this file as a top-level module, so it cannot import its siblings. The
-largest files start first, so that no core is idle while one of them finishes.
+The largest C files start first, so that the build does not end with one long compilation on a single core. The setup
+script of the mypyc hook imports this file as a top-level module, so this file cannot import the rest of its package.
 """
 
 from __future__ import annotations
@@ -13,13 +13,14 @@ from pathlib import Path
 from typing import Any
 
 PROGRESS_VARIABLE = "ZKBRIDGE_COMPILE_PROGRESS"
-"""The environment variable that names the file to which progress is written, such as `12 of 260`."""
+"""The environment variable with the path of a file that receives the compiler's progress, such as `12 of 260`."""
 
 
 def install(compiler: Any, build_ext: Any) -> None:
-    """Patches distutils' compiler class and the `build_ext` command, both untyped, to work in parallel.
+    """Patches distutils' compiler class and its `build_ext` command to work in parallel. Both have no type stubs.
 
-    The second patch is for the small extension that mypyc generates for each module, beside the large shared one.
+    mypyc generates one large shared extension, plus a small extension for each module. The compiler patch parallelizes
+    the C files of the large extension, and the `build_ext` patch builds the small extensions in parallel.
     """
     compiler.compile = _compile
     build_extensions = build_ext.build_extensions
@@ -60,7 +61,10 @@ def _compile(
 
 
 def run_all(run: Callable[[str], None], targets: list[str], at_once: int) -> None:
-    """Calls `run` for each target, `at_once` at a time. Raises the first failure, and starts nothing after it."""
+    """Calls `run` for each target, in up to `at_once` threads.
+
+    After the first call that fails, no further call starts and the exception of that call is raised.
+    """
     failures: list[Exception] = []
 
     def run_unless_one_failed(target: str) -> None:

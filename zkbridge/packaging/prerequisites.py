@@ -1,8 +1,9 @@
-"""Checks for system programs, and installs the missing ones with apt-get when it runs as root.
+"""Checks for the system programs that a build needs, and installs missing programs with apt-get if run as root.
 
     python3 -m zkbridge.packaging.prerequisites venv compiler headers
 
-A program that stays missing is reported. It is an error only where CI=true, or if it is `venv`.
+A program that is still missing afterwards is reported. The command fails only if that program is `venv`, or if the
+environment has CI=true.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ DPKG_JOURNAL = Path("/var/lib/dpkg/updates")
 
 @dataclass(frozen=True, slots=True)
 class Prerequisite:
-    """The Debian packages that provide a program, and a check for its presence."""
+    """A system program that the build needs: the Debian packages that provide it, and a check that it is installed."""
 
     packages: Sequence[str]
     is_present: Callable[[], bool]
@@ -49,10 +50,10 @@ def find_missing(names: Sequence[str], known: Mapping[str, Prerequisite] = FOR_B
 
 
 def install(packages: Sequence[str]) -> None:
-    """Installs Debian packages quietly. The caller detects a failure by checking what is still missing.
+    """Installs Debian packages quietly. A failure raises no error, so the caller must check what is still missing.
 
-    Each command runs in its own session and so survives Ctrl-C, because an interrupted dpkg blocks all later
-    installations. An earlier interrupted installation is repaired first.
+    Each command runs in a new Unix session so that Ctrl-C does not reach it, because an interrupted dpkg blocks all
+    later installations. An earlier interrupted installation is repaired first.
     """
     commands = [["apt-get", "-qq", "update"]]
     if DPKG_JOURNAL.is_dir() and any(DPKG_JOURNAL.iterdir()):
@@ -83,7 +84,7 @@ def provide(names: Sequence[str], known: Mapping[str, Prerequisite] = FOR_BUILDS
 
 
 def main(names: Sequence[str], known: Mapping[str, Prerequisite] = FOR_BUILDS) -> int:
-    """Provides the programs, reports those that stay missing, and returns the exit status."""
+    """Installs the missing programs if possible, reports those that are still missing, and returns the exit status."""
     missing = provide(names, known)
     if not missing:
         return 0

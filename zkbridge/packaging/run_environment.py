@@ -2,8 +2,9 @@
 
 python3 -m zkbridge.packaging.run_environment DIRECTORY [--pure]
 
-Installs the compiled build if it can be built, and waits for the compiler; `serve` starts a server without waiting.
-Does nothing if the environment already has these sources and this version in the wanted build.
+The command installs the mypyc-compiled wheel if that can be built, and waits for the compiler. To start a server
+without waiting, use the module `serve`. Nothing is installed if the environment already has the wanted wheel of the
+current sources and version.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ def report(text: str) -> None:
 
 
 def choose_kind(is_pure_wanted: bool) -> BuildKind:
-    """Chooses the compiled build unless the plain one is wanted or no compiler can be provided."""
+    """Chooses the mypyc-compiled build, unless plain Python is wanted or no C compiler can be found or installed."""
     if is_pure_wanted:
         return BuildKind.PURE
     if not has_compiler():
@@ -54,7 +55,7 @@ def choose_kind(is_pure_wanted: bool) -> BuildKind:
 
 
 def failure_path(directory: Path) -> Path:
-    """Returns the file that records the digest of sources that failed to compile."""
+    """Returns the path of the file that holds the hash of the sources whose compilation last failed."""
     return directory / "zkbridge-compile-failed"
 
 
@@ -102,7 +103,7 @@ def reporting_progress(kind: BuildKind) -> Iterator[None]:
 
 
 def prepare(directory: Path, kind: BuildKind) -> BuildKind:
-    """Installs the current sources into the virtual environment, and returns which build it installed."""
+    """Installs the current sources into the virtual environment. Returns the kind of wheel that was installed."""
     sources = digest()
     stamp = directory / "zkbridge-installed"
     failed = failure_path(directory)
@@ -154,7 +155,7 @@ def _install(python: Path, wheel: Path) -> None:
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Returns the exit status."""
+    """Installs the sources into the virtual environment given on the command line. Returns the exit status."""
     parser = argparse.ArgumentParser(prog="python3 -m zkbridge.packaging.run_environment")
     parser.add_argument("directory", type=Path)
     parser.add_argument("--pure", action="store_true", help="plain Python, nothing compiled")

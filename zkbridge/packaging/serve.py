@@ -2,8 +2,8 @@
 
 python3 -m zkbridge.packaging.serve DIRECTORY [--pure | --compiled] -- ARGUMENTS OF zkbridge
 
-The compiler uses all cores at the lowest priority. It stops when its standard input closes, which happens however this
-process ends.
+The compiler is a child process that uses all cores at the lowest priority. The child stops when its standard input
+closes, so it also stops if this process is killed.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ STOP_TIMEOUT_S = 10.0
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Returns the server's exit status."""
+    """Implements `make run`: installs the sources, runs a server and returns the server's exit status."""
     parser = argparse.ArgumentParser(prog="python3 -m zkbridge.packaging.serve")
     parser.add_argument("directory", type=Path)
     parser.add_argument("--pure", action="store_true", help="plain Python, nothing compiled")
@@ -119,7 +119,7 @@ def compile_in_background(directory: Path) -> int:
 
 
 def _stop_with_parent() -> None:
-    """Terminates this process group when the parent's end of the standard input closes."""
+    """Waits until the parent process exits or closes our standard input, and then terminates this process group."""
     # Python closes sys.stdin at exit, and aborts if a thread is still reading from it.
     while os.read(0, 1):
         pass

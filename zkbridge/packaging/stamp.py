@@ -1,7 +1,7 @@
-"""Writes a version into a finished wheel, so that a new commit with the same sources needs no new compilation.
+"""Changes the version of a finished wheel, so that a new commit with the same sources needs no new compilation.
 
-The version appears in the file name, the .dist-info directory, METADATA and the `__version__` of each package. RECORD
-lists the hash of every file. Source: the binary distribution format in the Python Packaging User Guide.
+The version appears in the file name, the .dist-info directory, METADATA and the `__version__` of each package. The file
+hashes in RECORD are updated too. Source: the binary distribution format in the Python Packaging User Guide.
 """
 
 import base64
@@ -19,7 +19,10 @@ def wheel_version(wheel: Path) -> str:
 
 
 def stamp_wheel(wheel: Path, version: str) -> Path:
-    """Replaces the wheel by one with this version, which must be in normal form, and returns its path."""
+    """Replaces the wheel file by a copy that has `version`, and returns the new path.
+
+    `version` must be normalized according to PEP 440.
+    """
     project, old_version, tags = wheel.name.split("-", 2)
     stamped = wheel.with_name(f"{project}-{version}-{tags}")
     old_info, info = f"{project}-{old_version}.dist-info/", f"{project}-{version}.dist-info/"

@@ -1,11 +1,11 @@
-"""Computes the version of a build from git, so that every commit sorts above its ancestors.
+"""Computes the package version from git, so that every commit has a higher version than its ancestors.
 
     0.2.0                                the commit with the tag v0.2.0
     0.2.0.post20270105093000             a later commit, with its date in UTC
     0.2.0.post20270105093000+compiled    the compiled wheel of that commit
 
-The version uses the commit's date and the release that the sources declare, because a shallow clone and an archive have
-both. They lack the commit count and the tags, on which setuptools-scm's schemes depend.
+The version consists of the `__version__` in the sources and the commit's date, because both are available in a shallow
+clone and in a source archive. setuptools-scm would need the tags and the commit count, which are not.
 
 `python3 zkbridge/packaging/version.py` prints the version. Hatchling loads this file by its path.
 """
@@ -20,7 +20,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 VERSION_VARIABLE = "ZKBRIDGE_BUILD_VERSION"
-"""If set, a build gets exactly this version."""
+"""The environment variable that overrides the computed package version."""
 COMPILE_VARIABLE = "HATCH_BUILD_HOOK_ENABLE_MYPYC"
 RELEASE_FILE = "zkbridge/__init__.py"
 ARCHIVE_FILE = "zkbridge/packaging/archive_date.txt"
@@ -32,7 +32,7 @@ Release = tuple[int, ...]
 
 
 def build_version(root: Path = ROOT, *, is_compiled: bool = False) -> str:
-    """The version of a wheel or an sdist that is built from the tree at `root`."""
+    """Returns the version for a wheel or an sdist that is built from the source directory `root`."""
     if given := os.environ.get(VERSION_VARIABLE):
         if not re.fullmatch(_NORMAL_FORM, given):
             raise SystemExit(f"zkbridge: {VERSION_VARIABLE} must be a version like 1.2.3 or 1.2.3.post4, got {given!r}")
@@ -42,18 +42,18 @@ def build_version(root: Path = ROOT, *, is_compiled: bool = False) -> str:
 
 
 def hatch_version() -> str:
-    """The version of the build that hatchling is running."""
+    """Returns the version for the package that hatchling is currently building."""
     return build_version(is_compiled=os.environ.get(COMPILE_VARIABLE) in ("1", "true"))
 
 
 def declared_release(source: str) -> Release:
-    """The release in a module's `__version__` line; empty if there is no such line."""
+    """Parses the `__version__` line of a module's source text into numbers. Returns () if there is no such line."""
     found = re.search(r'^__version__ = "([\d.]+)"$', source, re.MULTILINE)
     return _parse(found[1]) if found else ()
 
 
 def tagged_release(root: Path, selection: str = "--merged") -> Release:
-    """The highest release tag that `git tag SELECTION HEAD` lists; empty if there is none."""
+    """Returns the highest version among the `vX.Y.Z` tags that `git tag <selection> HEAD` lists, or () for none."""
     tags = _git(root, "tag", selection, "HEAD").split()
     return max((_parse(tag[1:]) for tag in tags if re.fullmatch(r"v\d+\.\d+\.\d+", tag)), default=())
 
@@ -77,16 +77,20 @@ def _source_version(root: Path) -> str:
 
 
 def _is_first_commit_of(root: Path, release: Release) -> bool:
-    """Whether HEAD has the release's tag, and no ancestor was already built as a post-release of it."""
+    """Returns True if HEAD gets the bare version `release`, without a `.post` suffix.
+
+    HEAD must have the release's tag, and its parent must declare a lower `__version__`. Otherwise the parent would
+    already have a `.post` version of this release, which sorts higher.
+    """
     if tagged_release(root, "--points-at") != release:
         return False
     return declared_release(_git(root, "cat-file", "blob", f"HEAD^:{RELEASE_FILE}")) < release
 
 
 def _commit_date_s(root: Path) -> int | None:
-    """HEAD's commit date, moved to at least one second after its parents' dates.
+    """Returns HEAD's commit date, raised where needed so that every commit is at least a second later than its parents.
 
-    A rebase gives many commits the same date, and a wrong clock gives a commit an earlier date than its parent's.
+    A rebase gives many commits the same date, and a wrong clock can date a commit before its parent.
     """
     dates_s: dict[str, int] = {}
     for line in _git(root, "rev-list", "--timestamp", "--parents", "--topo-order", "--reverse", "HEAD").splitlines():
@@ -105,7 +109,7 @@ def _parse(release: str) -> Release:
 
 
 def _git(root: Path, *arguments: str) -> str:
-    """What git prints; empty if git, the repository or the object is missing."""
+    """Runs git and returns its output. Returns "" if git is not installed or the command fails."""
     # With --git-dir, git does not search the parent directories and accepts a checkout that another user owns.
     command = ["git", f"--git-dir={root / '.git'}", *arguments]
     try:

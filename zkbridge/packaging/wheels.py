@@ -1,9 +1,10 @@
-"""Builds the plain or the compiled wheel in a copy of the sources, and caches it until they change.
+"""Builds the plain Python wheel or the mypyc-compiled wheel, and caches the wheel until the sources change.
 
-`python3 -m zkbridge.packaging.wheels compiled|pure [DIRECTORY]` builds one, copies it into the directory if given, and
-prints its path. pyproject.toml defines what is compiled. The copy is needed because the mypyc hook writes beside the
-sources and renames pyproject.toml while it works. A new commit with the same sources only gives the cached wheel a new
-version.
+`python3 -m zkbridge.packaging.wheels compiled|pure [DIRECTORY]` builds a wheel, copies it into the directory if one is
+given, and prints its path. pyproject.toml lists the compiled modules.
+
+The build runs in a copy of the sources, because the mypyc hook writes beside the sources and temporarily renames
+pyproject.toml. After a commit that changes no sources, only the version of the cached wheel is updated.
 """
 
 from __future__ import annotations
@@ -38,14 +39,14 @@ WHEELS = ROOT / "build" / "wheels"
 
 
 class BuildKind(Enum):
-    """The plain build or the compiled build."""
+    """The kind of wheel: plain Python, or compiled with mypyc."""
 
     PURE = "pure"
     COMPILED = "compiled"
 
 
 class BuildFailed(Exception):
-    """pip could not build the wheel. The message has the cause and an excerpt; `log` has the full output."""
+    """pip could not build the wheel. The message gives the cause and part of pip's output; `log` has all the output."""
 
     def __init__(self, kind: BuildKind, log: Path) -> None:
         log_text = log.read_text(errors="replace")
@@ -91,7 +92,7 @@ def progress_path(kind: BuildKind) -> Path:
 
 
 def find_wheel(kind: BuildKind) -> Path | None:
-    """Returns the cached wheel of the current sources, if any. It may have an earlier commit's version."""
+    """Returns the cached wheel of the current sources, or None. Its version may be that of an earlier commit."""
     return next((WHEELS / f"{kind.value}-{digest()}").glob("*.whl"), None)
 
 
@@ -146,7 +147,10 @@ def _run_pip(kind: BuildKind, python: str, version: str, sources: Path, target: 
 
 
 def _python_with_pip() -> str:
-    """Returns this interpreter, or that of a new virtual environment if this one lacks pip, as Debian's does."""
+    """Returns the path of a Python interpreter that has pip.
+
+    This is the running interpreter if possible. Debian's lacks pip, so a virtual environment is created for it.
+    """
     if importlib.util.find_spec("pip") is not None:
         return sys.executable
     environment = WHEELS / f"python{sys.version_info.major}.{sys.version_info.minor}"
@@ -156,7 +160,7 @@ def _python_with_pip() -> str:
 
 
 def copy_wheel(wheel: Path, directory: Path) -> Path:
-    """Copies the wheel and removes its other versions there, so that a shell pattern matches one file."""
+    """Copies the wheel into `directory` and removes its other versions there, so that a glob matches one file."""
     directory.mkdir(parents=True, exist_ok=True)
     for other in directory.glob(wheel.name.replace(f"-{wheel_version(wheel)}-", "-*-")):
         other.unlink()
@@ -164,7 +168,7 @@ def copy_wheel(wheel: Path, directory: Path) -> Path:
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Returns the exit status."""
+    """Builds the wheel that the command line selects and prints its path. Returns the exit status."""
     try:
         wheel = build_wheel(BuildKind(arguments[0]), _python_with_pip())
     except BuildFailed as error:

@@ -26,10 +26,10 @@ FOUR_LETTER_WORDS: Final[frozenset[bytes]] = frozenset(
 
 @final
 class ClientStream:
-    """Splits a client's bytes into frames, or sets `four_letter_word` if the stream begins with one.
+    """Splits a client's bytes into frames, or sets `four_letter_word` if the stream begins with such a word.
 
-    For `stmk`, `mask` holds the bytes of the trace mask received so far. The word is reported before the mask is
-    complete, because the server can refuse it without the mask.
+    The word `stmk` is followed by a trace mask, and `mask` holds the mask's bytes that have arrived. `four_letter_word`
+    is set before the mask is complete, because the server does not need the mask to refuse the word.
     """
 
     __slots__ = ("_began", "_splitter", "four_letter_word", "mask")
@@ -43,8 +43,8 @@ class ClientStream:
     def receive_bytes(self, data: bytes) -> list[bytes]:
         """Buffers received bytes and returns the bodies of the frames that are now complete.
 
-        An invalid length raises ProtocolError only after the frames before it were returned. Callers therefore call
-        `take_frames` until it returns an empty list.
+        If a frame has an invalid length, the earlier frames are returned first and the next call raises ProtocolError.
+        The caller must therefore call `take_frames` until that returns an empty list.
         """
         self._splitter.receive_bytes(data)
         if not self._began and not self._begin():
@@ -63,7 +63,11 @@ class ClientStream:
         return self._splitter.buffered_size()
 
     def _begin(self) -> bool:
-        """Checks the first four bytes. Returns True for frames, False for a four-letter word or too few bytes."""
+        """Checks whether the stream begins with a four-letter word, and stores the word if so.
+
+        Returns True if the stream carries frames instead. Returns False for a word, or while fewer than four bytes have
+        arrived.
+        """
         word = self._splitter.peek(4)
         if len(word) < 4:
             return False

@@ -1,7 +1,7 @@
 """Formats the replies to four-letter words.
 
-The server implements `FourLetterStatus`. Each word reads only what it prints, so that `ruok` stays cheap. The formats
-are those of ZooKeeper 3.9.4, compared byte by byte with a running server.
+The server supplies its state by implementing `FourLetterStatus`. Each reply queries only the state that it prints, so
+that `ruok` stays cheap. The formats are those of ZooKeeper 3.9.4, compared byte by byte with a running server.
 
 Source: ZooKeeper command.FourLetterCommands and its commands; docs/zookeeper-protocol.md#four-letter-words.
 """
@@ -29,13 +29,16 @@ from zkbridge.protocol.quorum import (
 from zkbridge.types import hex_of
 
 PIECE_LINES: Final = 1000
-"""The number of lines of a long listing that are built in one slice."""
+"""The number of lines of a long reply, such as `wchp`, that are built at a time, so that the event loop can run."""
 
 ZOOKEEPER_VERSION: Final = "3.9.4"
-"""The ZooKeeper release that this server is compatible with. Clients parse three numbers followed by a dash."""
+"""The ZooKeeper release that this server is compatible with and reports. Clients expect the form `X.Y.Z-`."""
 
 FULL_VERSION: Final = f"{ZOOKEEPER_VERSION}-zkbridge-{__version__}, built on 2026-11-22 00:00 UTC"
-"""The version in ZooKeeper's format. Our version replaces the commit hash, and parsers require the date."""
+"""The version string in ZooKeeper's format.
+
+The zkbridge version stands where ZooKeeper has its commit hash. The date is there because monitoring tools parse it.
+"""
 
 TRACE_MASK: Final = 306
 NOT_SERVING: Final = "This ZooKeeper instance is not currently serving requests"
@@ -49,8 +52,8 @@ _ALWAYS_ANSWERED: Final = frozenset({"ruok", "envi", "gtmk", "stmk", "isro"})
 class ServerSummary:
     """The server's statistics for `srvr`, `mntr` and `/metrics`.
 
-    `znode_count` counts the root once. The response sizes are -1 before the first response. `metrics` holds all further
-    metrics.
+    `znode_count` counts the root once, whereas ZooKeeper counts it twice. The response sizes are -1 before the first
+    response. `metrics` holds the metrics that have no field in this class.
     """
 
     zxid: int
@@ -71,7 +74,9 @@ class ServerSummary:
     open_file_max: int = 0
     auth_failed_count: int = 0
     plain_remote_count: int = 0
-    """Plaintext connections from other hosts to a port that also accepts TLS. `plain_local_count` has the local ones.
+    """The number of plaintext connections from other hosts to a port that also accepts TLS.
+
+    `plain_local_count` is the same number for connections from this host.
     """
     plain_local_count: int = 0
     handshakes_waiting_count: int = 0
@@ -81,7 +86,7 @@ class ServerSummary:
     slow_sync_count: int = 0
     metrics: Sequence[Metric] = ()
     quorum: QuorumStatus | None = None
-    """None unless the server is in an ensemble."""
+    """The state of the ensemble, or None if the server is not in an ensemble."""
     is_read_only: bool = False
 
     @property
@@ -96,9 +101,9 @@ class ServerSummary:
 class ConnectionStatus:
     """The statistics of one client connection, for `cons`, `stat` and `dump`.
 
-    `address` is host:port. `session_id` is 0 without a session. `is_reading` is False while the connection is
-    throttled.
-    `expires_ms` is the wall-clock time at which it is closed if its client stays silent.
+    `address` is host:port. `session_id` is 0 if the connection has no session. `is_reading` is False while the
+    connection is throttled. `expires_ms` is the wall-clock time at which the connection is closed if the client sends
+    nothing more.
     """
 
     address: str
@@ -127,7 +132,7 @@ class ConfigurationStatus:
     """The settings that the four-letter word `conf` prints."""
 
     client_port: int
-    """-1 if the port is not open. The same holds for `secure_client_port`."""
+    """The plaintext client port, or -1 if it is not open. `secure_client_port` uses -1 in the same way."""
     data_dir: str
     data_dir_bytes: int
     tick_time_ms: int
@@ -138,9 +143,9 @@ class ConfigurationStatus:
     server_id: int
     secure_client_port: int = -1
     peer: tuple[tuple[str, int], ...] = ()
-    """The further keys and values that a server prints in an ensemble. Empty otherwise."""
+    """The additional keys and values that `conf` prints for an ensemble member. Empty for any other server."""
     membership: str = ""
-    """The data of /zookeeper/config, in an ensemble."""
+    """The data of /zookeeper/config, which lists the servers. Empty if the server is not in an ensemble."""
 
     @property
     def shown_data_dir(self) -> str:
@@ -150,7 +155,10 @@ class ConfigurationStatus:
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class FourLetterStatus(ABC):
-    """The interface through which the four-letter words read the server's state. Deadlines are wall-clock ms."""
+    """The interface through which the four-letter words read the server's state.
+
+    All expiry times are wall-clock times in milliseconds.
+    """
 
     @abstractmethod
     def is_serving(self) -> bool:
@@ -175,7 +183,7 @@ class FourLetterStatus(ABC):
 
     @abstractmethod
     def session_deadlines(self) -> Sequence[tuple[int, Sequence[int]]]:
-        """Returns each expiry deadline with the IDs of its sessions, earliest first."""
+        """Returns (expiry time, IDs of the sessions that expire then) pairs, earliest time first."""
 
     @abstractmethod
     def ephemeral_owners(self) -> Sequence[int]:
@@ -216,11 +224,11 @@ class FourLetterStatus(ABC):
 def answer_four_letter_word(
     word: str, mask: bytes, status: FourLetterStatus, whitelist: frozenset[str], is_secure: bool = False
 ) -> bytes | Iterator[bytes]:
-    """Returns the reply to a known four-letter word. The caller sends it and closes the connection.
+    """Returns the reply to a known four-letter word. The caller sends the reply and closes the connection.
 
-    A listing is returned as an iterator that builds each piece on demand, so a long one is not a consistent snapshot.
-    `mask` holds the bytes that follow `stmk`. `is_secure` is True on the TLS-only port: `stat` and `cons` list only the
-    connections of the port on which they arrive.
+    A reply that can be long is an iterator that builds each piece on demand, so it is not a consistent snapshot. `mask`
+    holds the bytes that follow `stmk`. `is_secure` is True if the word arrived on the TLS-only port, which matters
+    because `stat` and `cons` list only the connections of the same port.
     """
     if word not in whitelist:
         return f"{word} is not executed because it is not in the whitelist.\n".encode()
@@ -231,7 +239,7 @@ def answer_four_letter_word(
 
 
 def _listing_of(word: str, status: FourLetterStatus, is_secure: bool) -> Iterator[str] | None:
-    """Returns the lines of a reply that grows with connections, ephemerals or watches, or None for other words."""
+    """Returns the reply lines for a word that lists connections, ephemerals or watches, or None for other words."""
     match word:
         case "stat":
             return _status_lines(status, is_secure)
@@ -401,7 +409,10 @@ def _watches_by_path(status: FourLetterStatus) -> Iterator[str]:
 
 
 def gauges_of(summary: ServerSummary) -> list[Metric]:
-    """Returns the gauges of ZooKeeper's server, in its order. The other metrics are in `summary.metrics`."""
+    """Returns the gauges that `mntr` and `/metrics` derive from the fields of `summary`, in ZooKeeper's order.
+
+    All other metrics are in `summary.metrics`.
+    """
     gauges: list[Metric] = [
         gauge("ephemerals_count", summary.ephemeral_count, "Ephemeral znodes."),
         gauge("num_alive_connections", summary.connection_count, "Open connections."),
@@ -446,7 +457,7 @@ def gauges_of(summary: ServerSummary) -> list[Metric]:
 
 
 def monitor_values(summary: ServerSummary) -> list[tuple[str, Value | str]]:
-    """Returns the keys and values that `mntr` prints, without the prefix `zk_`. Integers keep their type."""
+    """Returns the keys and values that `mntr` prints, without the prefix `zk_`. Integer values stay integers."""
     values: list[tuple[str, Value | str]] = [("version", FULL_VERSION), ("server_state", summary.mode)]
     if summary.quorum is not None:
         values.append(("peer_state", PEER_STATES[summary.mode]))

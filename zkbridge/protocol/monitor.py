@@ -1,14 +1,15 @@
-"""ZooKeeper's kinds of metrics, each with its form in `mntr` and its form for Prometheus.
+"""ZooKeeper's kinds of metrics, and how each kind appears in `mntr` and in Prometheus.
 
 Names and kinds follow ZooKeeper's ServerMetrics. A counter has two values. `mntr` and the AdminServer show the count
-since the last `srst`. Prometheus gets the count since the start, because it would read a decrease as a restart.
+since the last `srst` (reset of statistics). Prometheus gets the count since startup, because Prometheus would take a
+decrease for a restart.
 
-    kind          mntr, for a name x                              Prometheus
-    gauge         x                                               x
-    counter       x (since srst)                                  x (since the start)
-    summary       avg_x min_x max_x cnt_x sum_x                   x{quantile="0.5"} x_count x_sum
-    ... detailed  and p50_x p95_x p99_x p999_x                    and quantiles 0.9 and 0.99
-    ... set       the same for each key: <key>_x, avg_<key>_x     the same with a label `key`
+    kind               mntr, for a name x                              Prometheus
+    gauge              x                                               x
+    counter            x (since srst)                                  x (since startup)
+    summary            avg_x min_x max_x cnt_x sum_x                   x{quantile="0.5"} x_count x_sum
+    detailed summary   also p50_x p95_x p99_x p999_x                   also quantiles 0.9 and 0.99
+    set of metrics     the same for each key: <key>_x, avg_<key>_x     the same with a label `key`
 """
 
 from abc import ABC, abstractmethod
@@ -73,7 +74,10 @@ def gauge(name: str, value: Value, help_text: str) -> Number:
 
 @final
 class NumberSet(Metric):
-    """One gauge or counter for each key. The key is a label for Prometheus and a part of the name in `mntr`."""
+    """A set of gauges or counters, one for each key, such as a top-level znode.
+
+    Prometheus gets the key as a label, and `mntr` includes the key in the metric's name.
+    """
 
     def __init__(
         self, name: str, kind: str, since_reset: dict[str, int], lifetime: dict[str, int], help_text: str
@@ -95,7 +99,11 @@ class NumberSet(Metric):
 
 @final
 class SummaryMetric(Metric):
-    """A `Summary` as a metric. If `is_detailed`, `mntr` adds percentiles and Prometheus gets more than the median."""
+    """A metric that reports the count, sum, extremes and quantiles of observed values.
+
+    With `is_detailed`, `mntr` also prints percentiles, and Prometheus gets the 0.9 and 0.99 quantiles as well as the
+    median.
+    """
 
     def __init__(self, name: str, summary: Summary, is_detailed: bool, help_text: str) -> None:
         super().__init__(name, help_text)
@@ -118,7 +126,10 @@ class SummaryMetric(Metric):
 
 @final
 class SummarySet(Metric):
-    """One summary for each key. The key is a label for Prometheus and a part of the name in `mntr`."""
+    """A set of summary metrics, one for each key, such as a top-level znode.
+
+    Prometheus gets the key as a label, and `mntr` includes the key in the metric's name.
+    """
 
     def __init__(self, name: str, summaries: dict[str, Summary], help_text: str) -> None:
         super().__init__(name, help_text)

@@ -1,8 +1,8 @@
 """Parses the syntax of java.util.Properties, which a zoo.cfg and /zookeeper/config use.
 
-The library `javaproperties` is not used, because a client's `reconfig` request is parsed here, on the event loop. Its
-version 0.8.2 needs quadratic time for continued lines (seconds for 30 KB, and a request may have 1 MB). It also reports
-no line numbers, and it returns lone surrogates, which cannot be encoded as UTF-8.
+This parser also handles clients' `reconfig` requests of up to 1 MB, on the event loop. The library `javaproperties`
+(0.8.2) is unsuitable for that, because it needs quadratic time for continued lines: seconds for 30 KB. The library also
+reports no line numbers, and returns lone surrogates, which cannot be encoded as UTF-8.
 
 Source: java.util.Properties.load.
 """
@@ -14,7 +14,7 @@ from typing import Final
 
 @dataclass(frozen=True, slots=True)
 class Property:
-    """A key, its value, and the number of the line on which it begins."""
+    """One key and value of a Java properties file, with the number of the line on which the key is."""
 
     line: int
     key: str

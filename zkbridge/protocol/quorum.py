@@ -1,4 +1,4 @@
-"""A server's view of its ensemble, and the metrics that ZooKeeper's Leader, Follower and Observer report of it."""
+"""The state of the ensemble as one server knows it, and the ZooKeeper metrics that report that state."""
 
 from dataclasses import dataclass
 from typing import Final
@@ -23,11 +23,14 @@ PEER_STATES: Final = {
 class QuorumStatus:
     """The state of the ensemble as one server sees it. All IDs are ZooKeeper server IDs, or -1 if unknown.
 
-    Only the leader sets `learner_ids` (the other members that answered recently, observers included), `synced_ids`,
-    `led_ms` and `pending_sync_count`. `proposal_bytes` holds the last, smallest and largest size of a log write, or -1.
-
-    `forwards` counts the undecided requests that this server sent to the writer, and `forward_lag_ms` is the age of the
-    oldest. `forwards_waiting` counts the requests that other servers sent to this one and that it cannot plan yet.
+    - `learner_ids` are the followers and observers that recently answered the leader, and `synced_ids` are those that
+      are up to date. `led_ms` is the time since this server became leader. Only the leader sets these three and
+      `pending_sync_count`.
+    - `proposal_bytes` holds the size of the last, the smallest and the largest write to the log, or -1.
+    - `writer_id` is the server that validates and commits all writes, normally the leader.
+    - `forwards` counts the requests that this server forwarded to that server and that have no result yet.
+      `forward_lag_ms` is the age of the oldest such request.
+    - `forwards_waiting` counts the requests that other servers forwarded to this server and that it cannot process yet.
     """
 
     own: ServerLine
@@ -47,16 +50,16 @@ class QuorumStatus:
 
     @property
     def voters(self) -> tuple[ServerLine, ...]:
-        """The server lines of the voting members."""
+        """The `server.N` lines of the voting members."""
         return tuple([line for line in self.lines if not line.is_observer])
 
     @property
     def observers(self) -> tuple[ServerLine, ...]:
-        """The server lines of the observers that answered the leader recently."""
+        """The `server.N` lines of the observers that recently answered the leader."""
         return tuple([line for line in self.lines if line.is_observer and line.server_id in self.learner_ids])
 
     def line_of(self, server_id: int) -> ServerLine | None:
-        """Returns the server line with this ID, or None if there is none."""
+        """Returns the `server.N` line whose N is `server_id`, or None if there is none."""
         for line in self.lines:
             if line.server_id == server_id:
                 return line

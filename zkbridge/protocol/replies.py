@@ -35,7 +35,7 @@ def encode_error(xid: int, zxid: int, code: int) -> bytes:
 class ReplyEncoder:
     """Encodes successful replies to reads, and reuses the header bytes while the zxid stays the same.
 
-    In the compiled build this is three times as fast as `encode_reply`.
+    When compiled with mypyc, this is three times as fast as `encode_reply`.
     """
 
     __slots__ = ("_header_end", "_zxid")
@@ -78,7 +78,8 @@ def encode_connect_response(
 ) -> bytes:
     """Encodes the reply to a connect request.
 
-    Set `with_read_only` only if the request had the readOnly byte, which 3.3 clients and go-zk omit.
+    `with_read_only` appends the readOnly byte. Set it only if the request had that byte, which ZooKeeper 3.3 clients
+    and the Go client go-zk omit.
     """
     assert len(password) == PASSWORD_BYTES
     tail = bytes((is_read_only,)) if with_read_only else b""

@@ -1,7 +1,6 @@
-"""Parses and formats the `server.N` lines of a zoo.cfg or /zookeeper/config, which list the members and their
-addresses.
+"""Parses and formats the `server.N` lines of a zoo.cfg or /zookeeper/config.
 
-`config.quorum` derives a server's settings from them.
+These lines list the ensemble's members and their addresses. `config.quorum` derives a server's settings from them.
 
 Source: ZooKeeper QuorumPeerConfig.parseDynamicConfig; QuorumPeer.QuorumServer; QuorumMaj, QuorumHierarchical.
 """
@@ -57,10 +56,10 @@ class Membership:
 
 
 def members_of(properties: Mapping[str, str], is_multi_address: bool, version: int = 0) -> Membership:
-    """Builds the membership from the membership keys among `properties`. Raises MembershipError.
+    """Parses the `server.N`, `group.N` and `weight.N` keys among `properties`. Raises MembershipError.
 
-    As in ZooKeeper, a `version` key overrides the argument, and any key that starts with `group` or `weight` makes the
-    quorum hierarchical.
+    As in ZooKeeper, a `version` key overrides the parameter `version`, and any key that starts with `group` or `weight`
+    makes the quorum hierarchical.
     """
     lines: dict[int, ServerLine] = {}
     group_of: dict[int, int] = {}

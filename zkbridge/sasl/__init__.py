@@ -1,4 +1,4 @@
 """SASL authentication for clients: the DIGEST-MD5 exchange (`digest_md5`) and the JAAS file of users (`jaas`).
 
-Both modules are pure and import only the standard library. `server.frontend.sasl` connects them to a connection.
+Both modules do no I/O and import only the standard library. `server.frontend.sasl` uses them for a client connection.
 """

@@ -18,10 +18,10 @@ __all__ = ["REALM", "SERVICE", "TOKEN_BYTES_MAX", "DigestMd5Exchange", "Verdict"
 
 SERVICE: Final = "zookeeper"
 REALM: Final = "zk-sasl-md5"
-"""The realm. ZooKeeper's clients also use it as the server's name in digest-uri, whatever the host is."""
+"""The DIGEST-MD5 realm. ZooKeeper's clients also send this string as the server name in `digest-uri`."""
 
 TOKEN_BYTES_MAX: Final = 4096
-"""The maximum size of a client's token (RFC 2831)."""
+"""The maximum size of a SASL message from a client (RFC 2831)."""
 
 _SEPARATORS: Final = re.compile(rb"[,\s]*")
 _DIRECTIVE: Final = re.compile(rb'([^=,\s"]+)\s*=\s*(?:"((?:[^"\\]++|\\.)*+)"|([^",\s]+))(?=[,\s]|\Z)', re.DOTALL)
@@ -31,10 +31,10 @@ _KNOWN: Final = frozenset((*_NEEDED, "qop", "charset", "authzid"))
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The result of processing one client token.
+    """The result of processing one SASL message (token) from a client.
 
-    `token` is the reply, or None if authentication failed for `reason`. `user` is set once authentication has
-    succeeded.
+    `token` is the server's reply. If authentication failed, `token` is None and `reason` says why. `user` is set once
+    authentication has succeeded.
     """
 
     token: bytes | None
@@ -43,7 +43,7 @@ class Verdict:
 
 
 class _Step(Enum):
-    """The state of an exchange. It only advances, so a nonce is valid for one response."""
+    """The state of a DIGEST-MD5 exchange. The state never goes back, so a nonce is valid for only one response."""
 
     BEGINNING = "beginning"
     CHALLENGED = "challenged"
@@ -65,7 +65,7 @@ class DigestMd5Exchange:
         self._step = _Step.BEGINNING
 
     def receive(self, token: bytes) -> Verdict:
-        """Processes the client's next token. The content of the first token is ignored, as in Java 17."""
+        """Processes the client's next SASL message. As in Java 17, the content of the first message is ignored."""
         if len(token) > TOKEN_BYTES_MAX:
             return Verdict(None, reason=f"a token of {len(token)} bytes, expected at most {TOKEN_BYTES_MAX}")
         if self._step is _Step.BEGINNING:
@@ -101,7 +101,7 @@ class DigestMd5Exchange:
         return Verdict(b"rspauth=" + self._proof(secret, directives, b""), user)
 
     def _proof(self, secret: bytes, directives: Mapping[str, bytes], method: bytes) -> bytes:
-        """Computes the RFC's `response-value`. The nonce count is always 1, whatever the client sent."""
+        """Computes the digest that RFC 2831 calls `response-value`, always with a nonce count of 1."""
         cnonce = directives["cnonce"]
         first = [secret, self._nonce, cnonce]
         if "authzid" in directives:
@@ -124,7 +124,10 @@ def _hex(text: bytes) -> bytes:
 
 
 def _read_directives(token: bytes) -> dict[str, bytes] | str:
-    """Parses a token into its known directives by lower-case name. Returns an error message if it is malformed."""
+    """Parses a client's SASL message into its known `name=value` directives, with names in lower case.
+
+    Returns an error text instead if the message is malformed.
+    """
     directives: dict[str, bytes] = {}
     offset = _end_of(_SEPARATORS, token, 0)
     while offset < len(token):

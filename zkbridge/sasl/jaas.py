@@ -44,7 +44,10 @@ class LoginModule:
 
 @dataclass(frozen=True, slots=True)
 class _Token:
-    """A token of a JAAS file: a `sign` out of `{}=;`, or the `text` of a word or string. The end token has neither."""
+    """A lexical token of a JAAS file.
+
+    `sign` is set for one of the characters `{}=;`, and `text` for a word or string. The end-of-file token has neither.
+    """
 
     line: int
     sign: str
@@ -54,8 +57,8 @@ class _Token:
 def users_of(text: str, section: str) -> dict[str, str]:
     """Returns the password of each user in a section's `user_NAME="password"` options. Raises JaasError.
 
-    ZooKeeper collects these options from every module of the section, whatever its class and its flag
-    (SaslServerCallbackHandler). A Kerberos module would switch ZooKeeper to GSSAPI, so it is rejected.
+    As in ZooKeeper's SaslServerCallbackHandler, the options of every login module in the section count, whatever the
+    module's class and control flag. A Kerberos module is rejected, because it would switch ZooKeeper to GSSAPI.
     """
     modules = parse_jaas(text).get(section)
     if modules is None:
@@ -123,7 +126,7 @@ def _sign(token: _Token, expected: str) -> None:
 
 
 def _tokens(text: str) -> Iterator[_Token]:
-    """Yields the tokens of a JAAS file, and then the end token forever."""
+    """Yields the lexical tokens of a JAAS file. After the last one, it yields the end-of-file token indefinitely."""
     offset, line = 0, 1
     while offset < len(text):
         match = _TOKEN.match(text, offset)

@@ -1,7 +1,7 @@
 """Translates Java's cipher suite names into OpenSSL's.
 
 Python cannot choose among the TLS 1.3 suites, so they are enabled or disabled together. As in Java, a TLS version is
-disabled if the list has none of its suites.
+disabled if the configured suites include none for that version.
 """
 
 import re
@@ -23,8 +23,8 @@ _FORM: Final = re.compile(r"(?:TLS|SSL)_(?:RSA|([A-Z]+_[A-Z]+))_WITH_([A-Z0-9_]+
 class CipherChoice:
     """The OpenSSL settings for a list of Java cipher suites.
 
-    `names` is the `set_ciphers` string for TLS 1.2, or empty. `versions` are the TLS versions that still have a suite.
-    `unknown` are the suites that OpenSSL lacks, which are ignored.
+    `names` is the argument of `SSLContext.set_ciphers` for TLS 1.2, or empty. `versions` are the TLS versions for which
+    the list has a usable suite. `unknown` are the suites that OpenSSL lacks, which are ignored.
     """
 
     names: str
@@ -33,7 +33,10 @@ class CipherChoice:
 
 
 def choose_ciphers(suites: Sequence[str], versions: Sequence[ssl.TLSVersion]) -> CipherChoice:
-    """Translates Java cipher suites for the allowed TLS versions. Raises ConfigError if no version has a suite."""
+    """Translates Java cipher suite names into OpenSSL settings.
+
+    Raises ConfigError if none of the suites is usable with one of the allowed TLS `versions`.
+    """
     has_newer = not SUITES_OF_TLS_13.isdisjoint(suites)
     older = {suite: _name(suite) for suite in suites if suite not in SUITES_OF_TLS_13}
     names = ":".join(name for name in older.values() if name)

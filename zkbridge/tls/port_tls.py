@@ -1,10 +1,11 @@
-"""Builds the TLS context of the client ports from the stores, and extracts a client's identity from its certificate.
+"""Builds the TLS context of the client ports, and extracts a client's identity from the client's certificate.
 
-With `client.certReload`, each handshake checks the store files and reloads them if they have changed. If they cannot be
-loaded, for example during a rotation, the last good ones stay in use. ZooKeeper watches the files instead.
+With `client.certReload`, each handshake checks the key store and trust store files and reloads them if they have
+changed. If loading fails, for example during a rotation, the previous certificates stay in use. ZooKeeper uses a file
+watcher instead.
 
-OpenSSL verifies clients. As in Java, every certificate in the trust store is a trust anchor, even if it is not a CA.
-Unlike in Java, such a certificate is rejected once it has expired.
+OpenSSL verifies client certificates. As in Java, every certificate in the trust store is a trust anchor, even if it is
+not a CA. Unlike in Java, a trust anchor is rejected once it has expired.
 
 Source: ZooKeeper ClientX509Util.createNettySslContextForServer, X509AuthenticationProvider.handleAuthentication.
 """
@@ -37,10 +38,13 @@ _VERIFY_MODES: Final = {"need": ssl.CERT_REQUIRED, "want": ssl.CERT_OPTIONAL, "n
 
 @final
 class PortTls:
-    """The TLS state of the client ports. The listener uses `context`, which stays the same object across reloads."""
+    """The TLS configuration of the client ports.
+
+    A listening socket uses `context`, which stays the same object when the certificates are reloaded.
+    """
 
     def __init__(self, settings: TlsSettings) -> None:
-        """Loads the stores. Raises ConfigError with the file and the remedy."""
+        """Loads the key store and the trust store. Raises a ConfigError that gives the file and how to fix it."""
         self._settings: Final = settings
         versions = tuple(_VERSIONS[name] for name in settings.protocols)
         suites = settings.cipher_suites
@@ -64,7 +68,7 @@ class PortTls:
         return name_of_subject(x509.load_der_x509_certificate(encoded).subject.public_bytes())
 
     def _choose_certificate(self, ssl_object: ssl.SSLObject, name: str | None, context: ssl.SSLContext) -> None:
-        """Reloads the stores if they have changed, and gives the handshake the current context (the SNI callback)."""
+        """The SNI callback of each handshake: reloads changed certificate files and selects the newest TLS context."""
         stamp = self._files_stamp()
         if stamp != self._stamp:
             # Record the change first, so that a broken file is logged only once.
@@ -81,7 +85,10 @@ class PortTls:
         return (settings.key_store,) if settings.trust_store is None else (settings.key_store, settings.trust_store)
 
     def _files_stamp(self) -> tuple[tuple[int, int, int], ...]:
-        """Returns the mtime, inode and size of each store and password file, or zeros for a missing file."""
+        """Returns (mtime, inode, size) of the key store, the trust store and their password files, to detect changes.
+
+        A missing file gives zeros.
+        """
         found = []
         for store in self._stores():
             for path in (store.path, store.password_path):

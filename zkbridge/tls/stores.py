@@ -1,15 +1,17 @@
 """Loads key stores and trust stores in PEM or PKCS12 format, as a ZooKeeper server does.
 
-The format is detected from the content, because keytool has written PKCS12 into `.jks` files since Java 9. A real JKS
-file is rejected with the command that converts it.
-
     key store    the server's private key, its certificate and the chain to its CA
     trust store  the certificates of trusted CAs or of individual clients
 
-In PKCS12, a trusted certificate is indistinguishable from one in the key's chain. The chain is stored completely, so
-every certificate beyond it counts as trusted. A certificate that is both appears twice.
+The format is detected from the content, because keytool has written PKCS12 into `.jks` files since Java 9. A real JKS
+file is rejected, and the error gives the keytool command that converts the file.
 
-A `TRUSTED CERTIFICATE` block counts as its certificate. Its trust settings are ignored, as in ZooKeeper.
+A PKCS12 file may hold both a key with its certificate chain and trusted certificates, and the two kinds of certificate
+are indistinguishable. The loader therefore removes the key's chain and trusts the rest. A certificate that is
+both in the chain and trusted is in the file twice.
+
+A PEM block of the type `TRUSTED CERTIFICATE` is read as a plain certificate. Its trust settings are ignored, as in
+ZooKeeper.
 
 Source: ZooKeeper X509Util.loadKeyStore, PemReader; java.security.KeyStore.
 """
@@ -48,7 +50,10 @@ class KeyEntry:
 
 
 def read_key_store(store: StoreFile, now: datetime.datetime) -> KeyEntry:
-    """Loads the server's key and chain. Raises ConfigError, also if the certificate is not valid at `now`."""
+    """Loads the server's private key and certificate chain.
+
+    Raises ConfigError if the key store is unusable or the certificate is not valid at the time `now`.
+    """
     passwords = _passwords(store)
     data, is_pem = _read(store)
     if is_pem:
@@ -77,7 +82,7 @@ def read_key_store(store: StoreFile, now: datetime.datetime) -> KeyEntry:
 
 
 def read_trust_store(store: StoreFile) -> tuple[x509.Certificate, ...]:
-    """Loads the trusted certificates. Raises ConfigError with the file and the remedy."""
+    """Loads the trusted certificates. Raises a ConfigError that gives the file and how to fix it."""
     passwords = _passwords(store)
     data, is_pem = _read(store)
     if is_pem:
@@ -96,7 +101,10 @@ def read_trust_store(store: StoreFile) -> tuple[x509.Certificate, ...]:
 
 
 def _passwords(store: StoreFile) -> list[bytes]:
-    """Returns the byte strings that the configured password may mean in different encodings. Raises ConfigError."""
+    """Returns the candidates for a key store's or trust store's password: the configured text in each likely encoding.
+
+    Raises ConfigError if the password file is unreadable.
+    """
     if not store.password_path:
         written = store.password.encode("utf-8", "surrogateescape")
         # ZooKeeper reads a zoo.cfg as Latin-1, even if it is saved as UTF-8.
@@ -115,7 +123,7 @@ def _passwords(store: StoreFile) -> list[bytes]:
 
 
 def _read(store: StoreFile) -> tuple[bytes, bool]:
-    """Returns the content of the store, and whether it is PEM. Raises ConfigError."""
+    """Returns the content of a key store or trust store file, and True if the format is PEM. Raises ConfigError."""
     try:
         data = read_bytes(store.path)
         pem = decode_pem(data)
@@ -175,7 +183,7 @@ def _certificates_of_pem(store: StoreFile, data: bytes) -> list[x509.Certificate
 
 
 def _chain(own: x509.Certificate, others: Sequence[x509.Certificate]) -> list[x509.Certificate]:
-    """Returns the issuers of `own` that are among `others`, starting with its direct issuer."""
+    """Returns the issuer chain of the certificate `own`, built from `others` and starting with the direct issuer."""
     chain: list[x509.Certificate] = []
     last = own
     while last.issuer != last.subject:

@@ -56,24 +56,31 @@ Acl = tuple[AclEntry, ...]
 # Built from a list: mypyc would rebuild a literal tuple at each use, and OPEN_ACL must stay one object.
 _OPEN_ENTRIES: Final = [AclEntry(ALL, "world", "anyone")]
 OPEN_ACL: Final[Acl] = tuple(_OPEN_ENTRIES)
-"""The ACL that gives world:anyone every permission. Hot paths recognize this one object with `is`."""
+"""The ACL that gives world:anyone every permission. It is a singleton, so frequent checks compare it with `is`."""
 
 IP_MATCHES_MAX: Final = 10_000
 IP_MATCH_LENGTH_MAX: Final = 64
 _ip_matches: Final[dict[tuple[str, str], bool]] = {}
-"""Caches IP matches by (address, expression), because parsing is slow and a multi checks each of its operations.
+"""Caches whether a client's address matches an `ip` ACL id, such as 10.0.0.0/8.
 
-Clients choose the expressions, so the two constants above bound the number and the length of the entries.
+Parsing is slow, and a multi repeats the check for each operation. Clients choose the ids, so IP_MATCHES_MAX and
+IP_MATCH_LENGTH_MAX bound the number and the length of the entries.
 """
 INTERNED_ACLS_MAX: Final = 10_000
 """The most distinct ACLs that `intern_acl` keeps before it clears its table. Interning only saves memory."""
 
 SHORT_ACL_ENTRIES_MAX: Final = 8
 VERDICTS_MAX: Final = 4096
-"""The most permission checks of long ACLs that are cached. Each multi operation and watch event repeats a check."""
+"""The most results of permission checks that are cached. Only ACLs with many entries use the cache.
+
+The cache pays off because every operation of a multi and every watch event repeats the check.
+"""
 
 EXPANDED_BYTES_MAX: Final = 1024 * 1024
-"""The size to which the `auth` entries of one ACL may expand. Each 20-byte entry becomes all ids of the connection."""
+"""The most bytes that an ACL may have after its `auth` entries are replaced by the client's identities.
+
+Each `auth` entry takes only 20 bytes in a request, but expands to one entry per identity.
+"""
 
 _ENTRY_BYTES: Final = 16
 """The approximate size of an ACL entry without its id."""
@@ -87,7 +94,10 @@ def acl_bytes(acl: Acl) -> int:
 
 
 def intern_acl(acl: Acl) -> Acl:
-    """Returns one shared object for all equal ACLs. For the open ACL that is `OPEN_ACL`, which checks rely on."""
+    """Returns one shared object for all equal ACLs.
+
+    For world:anyone with all permissions this is `OPEN_ACL`, which permission checks compare by identity.
+    """
     if acl == OPEN_ACL:
         return OPEN_ACL
     shared = _interned.get(acl)
@@ -100,12 +110,13 @@ def intern_acl(acl: Acl) -> Acl:
 
 @final
 class Credentials:
-    """The identities of one client connection, as (scheme, id) pairs.
+    """The authenticated identities of one client connection, as (scheme, id) pairs.
 
-    The object is immutable: authentication creates a new one, so a request keeps the ids that it arrived with.
+    The object is immutable. Authentication creates a new object, so a queued request keeps the identities that the
+    connection had when the request arrived.
 
-    - `added` lists the ids in the order in which they were added.
-    - `ids` lists them in ZooKeeper's order (`java_order`), which whoAmI and expanded `auth` entries expose.
+    - `added` lists the identities in the order in which they were added.
+    - `ids` lists them in ZooKeeper's hash order, which clients see in whoAmI and in expanded `auth` ACL entries.
     - `is_super` makes every ACL check pass (the scheme `super`, or skipACL).
     - `any_sasl_user` is a SASL user name whose permissions apply to every SASL user, or "" for none.
     """
@@ -132,9 +143,10 @@ def _in_java_order(ids: tuple[tuple[str, str], ...]) -> tuple[tuple[str, str], .
 
 
 _verdicts: Final[dict[tuple[int, int, Credentials], tuple[Acl, bool]]] = {}
-"""Caches permission checks, keyed by `id(acl)` because hashing an ACL takes as long as checking it.
+"""Caches the results of permission checks.
 
-Each value references its ACL, so that Python cannot reuse the id.
+The key contains `id(acl)`, because hashing an ACL takes as long as checking it. Each value keeps a reference to the
+ACL, so that Python cannot give the same id to another object.
 """
 
 
@@ -187,13 +199,13 @@ def _is_user_scheme(scheme: str) -> bool:
 def fixup_acl(
     requested: list[ACL] | None, credentials: Credentials, schemes: frozenset[str] = DEFAULT_SCHEMES
 ) -> Acl | int:
-    """Validates a request's ACL and expands its `auth` entries. Returns the ACL to store, or an error code.
+    """Validates a request's ACL and replaces its `auth` entries by the client's identities.
 
-    `schemes` are those that this server supports apart from `world` and `auth`. As in ZooKeeper, duplicates are removed
-    before the expansion, so two `auth` entries can still produce duplicates. The error is INVALID_ACL, or
-    MARSHALLING_ERROR for a null id, on which ZooKeeper throws an exception.
+    Returns the ACL to store, or an error code: INVALID_ACL, or MARSHALLING_ERROR for a null id, on which ZooKeeper
+    throws an exception. `schemes` are the schemes that this server supports apart from `world` and `auth`. As in
+    ZooKeeper, duplicates are removed before the replacement, so two `auth` entries can still produce duplicates.
 
-    Differs: `auth` entries that expand beyond EXPANDED_BYTES_MAX are invalid.
+    Unlike in ZooKeeper, the ACL is invalid if its `auth` entries expand beyond EXPANDED_BYTES_MAX.
     Source: ZooKeeper PrepRequestProcessor.fixupACL.
     """
     if not requested:

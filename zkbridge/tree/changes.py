@@ -1,7 +1,8 @@
 """The changes that a revision makes to the tree and the sessions: one object per operation, in request order.
 
-The replica applies these objects, and the watch table fires events from them. A change carries final values, so
-applying it takes a few assignments. It does not carry the revision, which the store assigns only at commit.
+The in-memory tree (`Replica`) applies these objects, and the watch table fires events from them. A change carries final
+values, so applying it takes a few assignments. A change does not carry its revision, which the store assigns only at
+commit.
 
 Invariants:
 1. `stat` is None until `Replica.apply` has run, and stays None unless `wants_stat` is set.
@@ -17,14 +18,17 @@ from zkbridge.tree.acl import OPEN_ACL, Acl
 
 @mypyc_attr(acyclic=True)
 class Change:
-    """The base class of all changes within a revision. Every subclass is in this module."""
+    """The base class of the changes that an etcd revision makes to znodes and sessions.
+
+    Every subclass is in this module.
+    """
 
     __slots__ = ()
 
 
 @mypyc_attr(acyclic=True)
 class ZnodeChange(Change):
-    """A change to one znode. If `wants_stat` is set, the replica saves the resulting encoded Stat in `stat`."""
+    """A change to one znode. If `wants_stat` is set, applying the change saves the znode's new Stat in `stat`."""
 
     __slots__ = ("path", "stat", "wants_stat")
 
@@ -55,7 +59,7 @@ class DataSet(ZnodeChange):
 class ZnodeCreated(ZnodeChange):
     """Creates a znode, increments the parent's count of created children and updates the parent's pzxid.
 
-    `reborn` means that one transaction deleted the znode and created it again. Its key in the store is then older than
+    `reborn` means that one transaction deleted the znode and created it again. The znode's etcd key is then older than
     the znode, so the key's create_revision is not the czxid.
     """
 
@@ -115,9 +119,10 @@ class AclSet(ZnodeChange):
 @final
 @mypyc_attr(acyclic=True)
 class RecordSet(ZnodeChange):
-    """Sets a znode's metadata (ACL, owner, times, zxids) after an etcd client wrote its key. Fires no watch.
+    """Sets a znode's metadata (ACL, owner, times, zxids) after an etcd client wrote the znode's key directly.
 
-    `is_reborn` means that the stored record overrides the czxid, which is otherwise the key's create_revision.
+    The change fires no watch. `is_reborn` means that the czxid comes from the key's value, and not as usual from the
+    key's create_revision.
     """
 
     __slots__ = ("acl", "aversion", "ctime_ms", "czxid", "is_reborn", "mtime_ms", "mzxid", "owner")
@@ -154,10 +159,12 @@ OF_CZXID: Final = -1
 @final
 @mypyc_attr(acyclic=True)
 class CreatedCountSet(ZnodeChange):
-    """Sets a znode's count of created children and its pzxid from its children key. Fires no watch.
+    """Sets a znode's pzxid and the number of children ever created under the znode. Fires no watch.
 
-    `pzxid` is 0 for the revision being applied, an older revision if the key overrides it (after a lease expired), or
-    `OF_CZXID` if the children key was deleted.
+    Both values come from the znode's children key, a separate etcd key that holds the count. `pzxid` is one of:
+    - 0, which means the revision that is being applied;
+    - an older revision that the children key names, after an expired lease deleted a child;
+    - `OF_CZXID`, if the children key was deleted.
     """
 
     __slots__ = ("count", "pzxid")
@@ -173,7 +180,7 @@ class CreatedCountSet(ZnodeChange):
 @final
 @mypyc_attr(acyclic=True)
 class SessionOpened(Change):
-    """Opens a session. `timeout_ms` is the negotiated timeout, and `bridge` names the server of its connection."""
+    """Opens a session with the negotiated timeout. `bridge` names the server that the client is connected to."""
 
     __slots__ = ("bridge", "password", "session_id", "timeout_ms")
 
@@ -187,9 +194,9 @@ class SessionOpened(Change):
 @final
 @mypyc_attr(acyclic=True)
 class SessionChanged(Change):
-    """Updates a session's timeout and server after its client reconnected.
+    """Updates a session's timeout, and the name of the client's server (`bridge`), after the client reconnected.
 
-    The password changes only if an etcd client wrote the session's key.
+    The password changes only if an etcd client wrote the session's key directly.
     """
 
     __slots__ = ("bridge", "password", "session_id", "timeout_ms")
@@ -204,7 +211,7 @@ class SessionChanged(Change):
 @final
 @mypyc_attr(acyclic=True)
 class SessionClosed(Change):
-    """Ends a closed or expired session. The same revision has a `ZnodeDeleted` for each of its ephemerals."""
+    """Ends a closed or expired session. The same revision has a `ZnodeDeleted` for each ephemeral of the session."""
 
     __slots__ = ("session_id",)
 

@@ -1,14 +1,15 @@
 """Reproduces the iteration order of Java's hash tables where ZooKeeper exposes that order to clients.
 
 ZooKeeper deletes a session's ephemerals in the order of a `HashSet` of paths. It lists a connection's ids, and expands
-`auth` in a stored ACL, in the order of a `ConcurrentHashMap`. Both orders follow from the hash codes and the table's
-size: bin by bin, and within one bin mostly oldest first.
+`auth` in a stored ACL, in the order of a `ConcurrentHashMap`. Both tables iterate bin by bin, and within a bin mostly
+oldest item first. An item's bin follows from its hash code and the table's size. A table grows when it is three
+quarters full, and never shrinks.
 
-    items    "a" "b" "q"     hashes 97 98 113; in a table of 16 the bins are 1 2 1
-    order    a q b           the table grows when it is three quarters full, and never shrinks
+For example, "a", "b" and "q" have the hash codes 97, 98 and 113. In a table of 16 they fall into the bins 1, 2 and 1,
+so the order is a, q, b.
 
-Differs: when a bin reaches nine items, Java converts it to a tree, or doubles a table smaller than 64. Here the bin
-stays a list. In practice only paths that were chosen to collide fill a bin that far.
+One case is not reproduced. When a bin reaches nine items, Java converts the bin to a tree, or doubles a table smaller
+than 64. In practice only paths that were chosen to collide fill a bin that far.
 
 Source: OpenJDK 17 HashMap (putVal, resize, clone), ConcurrentHashMap (putVal, addCount, transfer), String.hashCode.
 """
@@ -20,7 +21,10 @@ from mypy_extensions import i64, mypyc_attr
 DEFAULT_TABLE_SIZE: Final = 16
 
 ORDERED_ITEMS_MAX: Final = 5000
-"""A larger set is returned in the order of insertion, because hashing all its items would stall the event loop."""
+"""The most items that are sorted into Java's hash order.
+
+A larger set is returned in insertion order, because hashing all its items would block the event loop.
+"""
 
 
 def string_hash(text: str) -> int:
@@ -106,12 +110,12 @@ class JavaHashSet:
 
 
 def clone_order(items: list[str]) -> list[str]:
-    """Returns the iteration order of a clone of the `HashSet` that iterates as `items`."""
+    """Returns the iteration order of a Java `HashSet`'s clone. `items` is the iteration order of the original."""
     return items if len(items) < 2 else _in_bins(items, _clone_table_size(len(items)))
 
 
 def _clone_table_size(count: int) -> int:
-    """Returns the table size of a cloned `HashSet`: the smallest power of two of at least count / 0.75 + 1.
+    """Returns the table size of a cloned Java `HashSet`: the smallest power of two that is at least count / 0.75 + 1.
 
     Java 19 and later do not add the 1.
     """
@@ -123,7 +127,10 @@ def _clone_table_size(count: int) -> int:
 
 
 def concurrent_order(codes: list[int]) -> list[int]:
-    """Returns the indexes of `codes` in the order of a `ConcurrentHashMap` to which they were added one by one."""
+    """Returns the iteration order of a Java `ConcurrentHashMap`, as indexes into `codes`.
+
+    `codes` are the hash codes of the map's keys, in insertion order.
+    """
     size = DEFAULT_TABLE_SIZE
     spread = [_spread(code) for code in codes]
     bins: list[list[int]] = [[] for _ in range(size)]
@@ -137,9 +144,10 @@ def concurrent_order(codes: list[int]) -> list[int]:
 
 
 def _transferred(bin: list[int], spread: list[int], bit: int, wanted: int) -> list[int]:
-    """Returns the items of `bin` that move to one of its two successors when a `ConcurrentHashMap` doubles.
+    """Returns one of the two bins into which a Java `ConcurrentHashMap` splits `bin` when its table doubles.
 
-    Java reuses the longest tail that stays together, and prepends the earlier items one by one.
+    The new bin gets the items whose hash code in `spread`, masked by `bit`, equals `wanted`. Java moves the longest
+    tail of `bin` that belongs to a single new bin as a whole, and then prepends the earlier items one by one.
     """
     tail = len(bin)
     while tail > 0 and spread[bin[tail - 1]] & bit == spread[bin[-1]] & bit:

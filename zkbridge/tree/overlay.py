@@ -1,7 +1,9 @@
-"""The tree as it will be once all plans in flight are applied. ZooKeeper calls these the outstanding changes.
+"""The tree as it will be once all writes in flight are applied. ZooKeeper calls these the outstanding changes.
 
-Planners work on `PendingZnode`s, mutable copies that shadow the replica's znodes. Each plan lists the copies that it
-changed. When the plan is applied, the overlay drops those that no later plan changed, and reads the replica again.
+A write is validated and turned into a plan (the etcd operations for one ZooKeeper write) before earlier writes have
+committed. Planning changes `PendingZnode`s: mutable copies that shadow the znodes of the committed tree (the replica).
+Each plan lists the copies that it changed. Once a plan is applied, the overlay drops the copies that no later plan
+changed.
 
     create /a (plan 1)    pending /a seq 1, / seq 1
     set /a    (plan 2)    pending /a seq 2, / seq 1
@@ -10,12 +12,12 @@ changed. When the plan is applied, the overlay drops those that no later plan ch
 
 A multi is planned on a nested scratch overlay, which is merged only if all operations succeed.
 
-Some writes, such as setACL, must store the revision of an earlier write and so wait until that write is applied. A
-stream of writes to the same znode could starve them. They therefore reserve the znode: creates, deletes and setData
-requests that affect it wait until the plans now in flight are decided.
+Some writes, such as setACL, must store the revision of an earlier write, so they wait until the earlier write is
+applied. A stream of writes to the same znode could starve the waiting write, which therefore reserves the znode. New
+creates, deletes and setData requests that affect a reserved znode wait until the writes now in flight have a result.
 
 Invariants:
-1. A pending znode in the table is at least as new as the replica's. It never outlives the last plan that changed it.
+1. A pending copy is at least as new as the replica's znode, and never outlives the last plan that changed the copy.
 2. `mzxid` and `czxid_override` hold either a known revision or a marker that the revision is not known yet.
 """
 
@@ -29,23 +31,26 @@ from zkbridge.tree.java_order import JavaHashSet, clone_order
 from zkbridge.tree.replica import Replica
 
 IN_FLIGHT: Final = -1
-"""Marks a revision that is not known yet, because the plan that creates it is still in flight."""
+"""A placeholder for the revision of a write that the store has not committed yet."""
 
 REBORN_HERE: Final = -2
-"""A `czxid_override` that means that the multi being planned has deleted the znode and created it again."""
+"""A value of `PendingZnode.czxid_override`: the current multi has deleted the znode and created it again."""
 
 
 @final
 @mypyc_attr(acyclic=True)
 class PendingZnode:
-    """A mutable copy of a znode that includes the effect of all plans so far. `exists` is False after a delete.
+    """A mutable copy of a znode that includes the effect of the writes in flight. `exists` is False after a delete.
 
-    - `created_count` can exceed 2**31 - 1 while plans are in flight, where ZooKeeper's pending record wraps around. The
-      stored and applied count stops at that maximum.
+    The store has up to two etcd keys for a znode: one for its data and metadata, and one that counts its created
+    children.
+
+    - `created_count` can exceed 2**31 - 1 while writes are in flight; ZooKeeper's pending count wraps around there. The
+      committed count stops at that maximum.
     - `mzxid` is kept because a setACL must store it.
-    - `czxid_override` is 0 if the czxid is the key's create_revision.
-    - `existed` and `had_children_key` record which of the znode's two keys the store had before the current multi.
-    - `is_data_dirty` and `is_count_dirty` record which of the two keys that multi must write.
+    - `czxid_override` is the czxid, or 0 if the czxid equals the create_revision of the data key.
+    - `existed` and `had_children_key` record which of the two keys the store had before the current multi.
+    - `is_data_dirty` and `is_count_dirty` record which of the two keys the current multi must write.
     """
 
     __slots__ = (
@@ -123,7 +128,10 @@ class PendingZnode:
 @final
 @mypyc_attr(acyclic=True)
 class PendingSession:
-    """A session's state after the plans in flight. `holder` names the connection that owns the session."""
+    """The state that a session will have once the writes in flight are applied.
+
+    `holder` names the client connection that owns the session.
+    """
 
     __slots__ = ("holder", "is_open", "password", "seq", "session_id", "timeout_ms")
 
@@ -137,9 +145,9 @@ class PendingSession:
 
 
 class TouchingWrite(WriteToken):
-    """The part of a plan that the overlay needs: the znodes and the session that the plan changed.
+    """The znodes and the session that one write in flight changes, and the write's sequence number.
 
-    `plan.Plan` is the only subclass.
+    The only subclass is `plan.Plan`, which adds the etcd operations of the write.
     """
 
     __slots__ = ("seq", "touched", "touched_session")
@@ -152,11 +160,12 @@ class TouchingWrite(WriteToken):
 
 @final
 class Overlay:
-    """A view of the replica that includes the plans in flight. Planners check requests against it.
+    """The committed in-memory tree (`replica`) plus the writes in flight. New writes are validated against it.
 
-    - `under` is set only on a multi's scratch overlay, and is the overlay that it is nested in.
-    - With `records_reads`, the overlay records every path that it looks up in the replica, even for rejected requests.
-    - `reserved` maps each reserved path to the sequence number of the plan whose outcome ends the reservation.
+    - A multi is validated on a temporary overlay of its own. `under` is then the server's main overlay, and otherwise
+      None.
+    - With `records_reads`, the overlay records every path that it looks up in `replica`, even for rejected requests.
+    - `reserved` maps each path on which new writes must wait to the sequence number of the write that they wait for.
     """
 
     __slots__ = (
@@ -185,10 +194,10 @@ class Overlay:
     # Reading
 
     def get(self, path: str) -> PendingZnode | None:
-        """Returns the znode with all plans in flight applied, or None if neither they nor the replica know it.
+        """Returns the znode as it will be after the writes in flight, or None for an unknown path.
 
-        A znode that a plan in flight deletes is returned with `exists` False. A planner changes and `touch`es the
-        result only after all its checks have passed, so a rejected request leaves no trace.
+        A znode that a write in flight deletes is returned with `exists` False. The caller must validate its whole
+        request before it changes the result and calls `put_znode`, so that a rejected request leaves no trace.
         """
         pending = self._pending.get(path)
         if pending is not None:
@@ -243,7 +252,7 @@ class Overlay:
         return copy
 
     def is_session_open(self, session_id: int) -> bool:
-        """Returns True if the session will be open once the plans in flight are applied."""
+        """Returns True if the session will be open once the writes in flight are applied."""
         sessions = self._sessions
         if sessions:
             pending = sessions.get(session_id)
@@ -260,7 +269,10 @@ class Overlay:
         return self.replica.sessions[session_id].password if pending is None else pending.password
 
     def session_holder(self, session_id: int) -> str | None:
-        """Returns the name of the connection that will own the session, or None if the session will not be open."""
+        """Returns the name of the client connection that owns the session once the writes in flight are applied.
+
+        Returns None if the session is not open at that point.
+        """
         if self._sessions:
             pending = self._sessions.get(session_id)
             if pending is not None:
@@ -269,7 +281,7 @@ class Overlay:
         return None if record is None else record.bridge
 
     def ephemerals_of(self, session_id: int) -> list[str]:
-        """Returns the paths of the session's ephemerals, including pending ones, in ZooKeeper's order of deletion.
+        """Returns the paths of the session's ephemerals after the writes in flight, in ZooKeeper's order of deletion.
 
         ZooKeeper clones the set of applied ephemerals and replays the outstanding changes on the clone.
         Source: ZooKeeper PrepRequestProcessor, closeSession.
@@ -296,25 +308,25 @@ class Overlay:
         return paths.ordered()
 
     def take_reads(self) -> dict[str, None]:
-        """Returns the paths that were looked up in the replica since the previous call."""
+        """Returns the paths that `get` has looked up in the committed tree since the previous call of this method."""
         reads, self._reads = self._reads, {}
         return reads
 
     # Writing
 
     def touch(self, znode: PendingZnode) -> None:
-        """Records a changed znode, so that later lookups return it."""
+        """Stores a znode that an uncommitted write has changed, so that `get` returns the changed znode."""
         self._pending[znode.path] = znode
 
     def touch_ephemeral(self, znode: PendingZnode) -> None:
-        """Records a pending ephemeral, so that a later close of its session deletes it too."""
+        """Registers an ephemeral whose create is in flight, so that closing its session also deletes this znode."""
         paths = self._ephemerals.get(znode.owner)
         if paths is None:
             paths = self._ephemerals[znode.owner] = {}
         paths[znode.path] = None
 
     def forget_ephemeral(self, znode: PendingZnode) -> None:
-        """Undoes `touch_ephemeral`, because the plan was applied or the path is getting another owner."""
+        """Undoes `put_ephemeral`, because the create was applied or a znode with another owner now has the path."""
         paths = self._ephemerals.get(znode.owner)
         if paths is not None:
             paths.pop(znode.path, None)
@@ -322,30 +334,33 @@ class Overlay:
                 del self._ephemerals[znode.owner]
 
     def reserve(self, path: str) -> None:
-        """Holds back new writes to `path` until the plans now in flight are decided, so a stalled write goes next."""
+        """Makes new writes to `path` wait until all writes that are now in flight have a result.
+
+        A write that must wait for earlier writes to `path` calls this, so that newer writes cannot starve it.
+        """
         if self._under is not None:
             self._under.reserve(path)
         elif path not in self.reserved:
             self.reserved[path] = self._newest_seq
 
     def touch_session(self, session: PendingSession) -> None:
-        """Records a session that a plan opened, changed or closed."""
+        """Stores the new state of a session that an uncommitted write has opened, changed or closed."""
         self._sessions[session.session_id] = session
 
     def pending(self, path: str) -> PendingZnode:
-        """Returns the pending copy of a znode that a plan has changed. Raises KeyError for any other path."""
+        """Returns the changed copy of a znode that an uncommitted write affects. Raises KeyError for other paths."""
         return self._pending[path]
 
     def is_pending(self, path: str) -> bool:
-        """Returns True if a plan in flight changes the znode."""
+        """Returns True if a write in flight changes the znode."""
         return path in self._pending
 
     def touched(self) -> list[PendingZnode]:
-        """Returns all pending znodes, in the order in which they were first changed."""
+        """Returns all znodes that uncommitted writes have changed, in the order of their first change."""
         return list(self._pending.values())
 
     def merge(self, scratch: "Overlay") -> None:
-        """Adds the changes of a successful multi's scratch overlay to this overlay."""
+        """Takes over the changes of a valid multi from `scratch`, the temporary overlay that the multi was run on."""
         for znode in scratch._pending.values():
             if znode.czxid_override == REBORN_HERE:
                 znode.czxid_override = IN_FLIGHT
@@ -363,7 +378,10 @@ class Overlay:
     # The life cycle of a plan
 
     def record(self, plan: TouchingWrite) -> None:
-        """Stamps the plan's znodes and session with its sequence number. Call it before planning the next write."""
+        """Marks the znodes and the session that a write changed with the write's sequence number.
+
+        `settle` uses the number to detect a later change. Call this method before validating the next write.
+        """
         seq = self._newest_seq = plan.seq
         for znode in plan.touched:
             znode.seq = seq
@@ -372,7 +390,10 @@ class Overlay:
             session.seq = seq
 
     def settle(self, plan: TouchingWrite) -> None:
-        """Drops the pending state of a plan that the replica has applied, unless a later plan changed that state."""
+        """Drops the copies of the znodes and the session that a write changed, once the committed tree has the write.
+
+        A copy stays if a later write has changed it too.
+        """
         seq = plan.seq
         pending = self._pending
         for znode in plan.touched:
@@ -389,7 +410,7 @@ class Overlay:
                     del self.reserved[path]
 
     def clear(self) -> None:
-        """Discards all pending state, so that the overlay equals the replica."""
+        """Discards the changes of all writes in flight, so that lookups return the committed tree."""
         self._pending.clear()
         self._ephemerals.clear()
         self._sessions.clear()
@@ -400,5 +421,5 @@ class Overlay:
         return sum(map(len, self._ephemerals.values()))
 
     def pending_count(self) -> int:
-        """Returns the number of pending znodes and sessions."""
+        """Returns the number of znodes and sessions that writes in flight have changed."""
         return len(self._pending) + len(self._sessions)

@@ -25,9 +25,9 @@ def parent_of(path: str) -> str:
 
 
 def ancestors_of_lengths(path: str, lengths: set[int]) -> list[str]:
-    """Returns the path and its ancestors, deepest first, limited to those whose length is in `lengths`.
+    """Returns those of `path` and its ancestors whose string length is in `lengths`, deepest first.
 
-    Building every ancestor of a deep path would take quadratic time.
+    Filtering by length avoids building every ancestor string, which takes quadratic time for a deep path.
     """
     found: list[str] = []
     end = len(path)

@@ -1,19 +1,19 @@
 """ZooKeeper's quotas: parses limits and usage statistics, and checks creates and setData requests against them.
 
 A client sets a quota by creating `/zookeeper/quota<path>/zookeeper_limits` and its sibling `zookeeper_stats`. The
-server then keeps the znode count and the bytes of the subtree at `<path>` in the stats znode. Both hold text:
+server then keeps the znode count and the bytes of the subtree at `<path>` in the stats znode. Both znodes hold text:
 
     limits   count=-1,bytes=-1=;byteHardLimit=100;countHardLimit=-1      -1 or absent: no limit
     stats    count=4,bytes=59
 
-A change counts toward the deepest path at or above it that has limits. The replica updates the stats in memory and
-recomputes them at each start. An update writes no key, changes neither version nor mzxid, and fires no watch.
+A change counts toward the nearest quota at or above the changed path. The server updates the stats in memory and
+recomputes them at each start. An update writes no etcd key, changes neither version nor mzxid, and fires no watch.
 
-Limits are checked only with `enforceQuota`, and against the applied tree, which excludes writes in flight and earlier
-operations of the same multi. A hard limit rejects the write. A soft limit logs a warning.
+Limits are checked only with `enforceQuota`. The check uses the committed tree, which excludes writes in flight and
+earlier operations of the same multi. A hard limit rejects the write. A soft limit logs a warning.
 
-Differs: unparsable stats are recomputed at the next change, and limits on the root are ignored. Either one crashes a
-ZooKeeper server.
+Unlike ZooKeeper, which crashes in both cases, this server recomputes unparsable stats at the next change and ignores
+limits on the root.
 
 Source: ZooKeeper StatsTrack, Quotas, DataTree (updateQuotaStat, getCounts, setupQuota), ZooKeeperServer.checkQuota.
 """
@@ -44,7 +44,10 @@ NAMESPACES_MAX: Final = 10_000
 """The most top-level znodes for which quota violations are counted. Clients choose the names, hence the bound."""
 
 FIGURES_BYTES_MAX: Final = 1024
-"""Longer limits or stats count as unreadable. Every write below the quota parses them, and zkCli writes 130 at most."""
+"""The most data that a quota's limits or stats znode may hold. Longer data counts as unparsable.
+
+The bound exists because every write under a quota parses both znodes. zkCli writes at most 130 bytes.
+"""
 
 _SEPARATORS: Final = re.compile("[,;]+")
 _LONG: Final = re.compile(r"[+-]?\d{1,40}")
@@ -52,7 +55,10 @@ _INT64_MAX: Final = 2**63 - 1
 
 
 def parse_figures(data: bytes | None) -> dict[str, int] | None:
-    """Parses the `name=number` pairs of a limits or stats znode. Returns None where Java's StatsTrack would throw."""
+    """Parses the `name=number` pairs in the data of a quota's limits or stats znode.
+
+    Returns None for malformed data, on which ZooKeeper's StatsTrack throws an exception.
+    """
     if data is None or len(data) > FIGURES_BYTES_MAX:
         return None
     figures: dict[str, int] = {}
@@ -78,7 +84,10 @@ def parse_figures(data: bytes | None) -> dict[str, int] | None:
 
 
 def encode_figures(figures: dict[str, int]) -> bytes:
-    """Encodes limits or stats like StatsTrack.toString: count and bytes, then an "=" for old parsers, then the rest."""
+    """Encodes the data of a quota's limits or stats znode, as ZooKeeper's StatsTrack.toString does.
+
+    `count` and `bytes` come first. If there are other pairs, an extra "=" precedes them, so that old parsers skip them.
+    """
     text = f"count={figures.get(COUNT, NO_LIMIT)},bytes={figures.get(BYTES, NO_LIMIT)}"
     others = sorted([name for name in figures if name not in (COUNT, BYTES)])
     if others:
@@ -93,10 +102,10 @@ def namespace_of(path: str) -> str:
 
 @final
 class QuotaWarning:
-    """An exceeded quota limit that is waiting to be logged.
+    """A quota violation that is waiting to be logged.
 
-    `figure` is "count" or "bytes", and a write would have raised it to `value`. `times` counts the violations since the
-    last log entry.
+    `figure` is the limited quantity, "count" or "bytes". `value` is that quantity after the offending write. `times`
+    counts the violations since the last log entry.
     """
 
     __slots__ = ("figure", "is_hard", "limit", "path", "times", "value")
@@ -112,20 +121,23 @@ class QuotaWarning:
 
 @final
 class Quotas:
-    """Tracks which paths have quota limits, and the violations of those limits. The replica owns it."""
+    """Tracks which paths have quota limits, and the violations of those limits."""
 
     __slots__ = ("_lengths", "_warnings", "exceeded", "limited")
 
     def __init__(self) -> None:
         self.limited: Final[set[str]] = set()
         self._lengths: Final[set[int]] = set()
-        """The lengths of all paths that have or had limits."""
+        """The string lengths of all paths that have or had a quota. Ancestors of other lengths need no lookup."""
         self.exceeded: Final[dict[str, int]] = {}
         """The number of rejected writes per top-level znode (mntr's quota_exceeded_error_per_namespace)."""
         self._warnings: dict[tuple[str, str], QuotaWarning] = {}
 
     def znode_created(self, path: str) -> None:
-        """Registers a quota if the new znode below QUOTA_PATH is a limits znode. Ignores limits on the root."""
+        """Registers a quota if `path`, a new znode below /zookeeper/quota, is a `zookeeper_limits` znode.
+
+        A quota on the root is ignored.
+        """
         if path.endswith("/" + LIMITS_NAME):
             limited = path[len(QUOTA_PATH) : -len(LIMITS_NAME) - 1]
             if limited != "":
@@ -133,12 +145,15 @@ class Quotas:
                 self._lengths.add(len(limited))
 
     def znode_deleted(self, path: str) -> None:
-        """Removes a quota if the deleted znode below QUOTA_PATH was a limits znode."""
+        """Removes a quota if `path`, a deleted znode below /zookeeper/quota, was a `zookeeper_limits` znode."""
         if path.endswith("/" + LIMITS_NAME):
             self.limited.discard(path[len(QUOTA_PATH) : -len(LIMITS_NAME) - 1])
 
     def covering_path(self, path: str) -> str:
-        """Returns the deepest path with limits at or above `path`, or "". Source: DataTree.getMaxPrefixWithQuota."""
+        """Returns the nearest path at or above `path` that has a quota, or "" if there is none.
+
+        Source: ZooKeeper DataTree.getMaxPrefixWithQuota.
+        """
         for ancestor in ancestors_of_lengths(path, self._lengths):
             if ancestor in self.limited:
                 return ancestor
@@ -156,7 +171,8 @@ class Quotas:
     ) -> int:
         """Checks a write that adds `added` znodes and `added_bytes` bytes against the quota on the path `over`.
 
-        Returns OK, QUOTA_EXCEEDED or, as ZooKeeper does for unparsable limits or stats, MARSHALLING_ERROR.
+        `limits` and `stats` are the data of the quota's two znodes. Returns OK or QUOTA_EXCEEDED. As in ZooKeeper,
+        unparsable data gives MARSHALLING_ERROR.
         """
         wanted = parse_figures(limits)
         if wanted is None:
@@ -212,8 +228,9 @@ def _limit_of(figures: dict[str, int], soft: str, hard: str) -> tuple[int, bool]
 def namespace_figures(znodes: dict[str, Znode]) -> dict[str, tuple[int, int, int, int]]:
     """Returns (count limit, bytes limit, count, bytes) per top-level znode, for mntr's quota_*_per_namespace.
 
-    Each number is the sum over all quotas below that znode. A hard limit takes precedence, and an absent limit adds -1.
-    Source: ZooKeeper QuotaMetricsUtils, except that this reads only leaves and skips unparsable data.
+    Each number is the sum over all quotas below that znode. A quota contributes its hard limit, else its soft limit,
+    else -1. Source: ZooKeeper QuotaMetricsUtils. Unlike that class, this function reads only znodes without children
+    and skips unparsable data.
     """
     found: dict[str, tuple[int, int, int, int]] = {}
     paths = [QUOTA_PATH]

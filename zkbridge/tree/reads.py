@@ -1,4 +1,4 @@
-"""Answers read requests from the replica. Each opcode has a function that returns the reply body or an error code.
+"""Answers read requests from the in-memory tree. Each opcode's function returns the reply body or an error code.
 
 Paths are not validated, so a malformed path gives NO_NODE. The empty path means the root.
 Source: ZooKeeper FinalRequestProcessor; docs/zookeeper-protocol.md.
@@ -23,7 +23,7 @@ _NULL: Final = _INT.pack(-1)
 _EMPTY_VECTOR: Final = pack_length(0)
 
 MULTI_READ_BYTES_MAX: Final = 16 * 1024 * 1024
-"""The largest reply to one multiRead. A 1 MB request can name a large znode tens of thousands of times."""
+"""The maximum size of a multiRead reply. A 1 MB request can read one large znode many thousands of times."""
 
 _OP_ERROR: Final = -1
 _OP_GET_DATA: Final = 4
@@ -87,7 +87,8 @@ def read_children2(replica: Replica, path: str, credentials: Credentials) -> byt
 def _encode_children(replica: Replica, path: str, znode: Znode) -> bytes:
     """Encodes the names of a znode's children, and caches the result until a child is created or deleted.
 
-    The order is that of a Python set. Java's order would triple the cost, and clients must not rely on any order.
+    The names are in the order of a Python set. Reproducing ZooKeeper's order would triple the cost, and clients must
+    not rely on any order.
     """
     children = znode.children
     if children is None:
@@ -138,7 +139,7 @@ def read_all_children_number(replica: Replica, path: str, credentials: Credentia
 def read_ephemerals(replica: Replica, session_id: int, prefix: str | None) -> bytes:
     """Answers getEphemerals with the session's ephemerals whose path starts with the string `prefix`.
 
-    A blank prefix or "/" selects all. The order is that of a cloned Java set (`java_order`).
+    A blank prefix or "/" selects all ephemerals. They are in the same order as in ZooKeeper, that of a Java HashSet.
     """
     paths = replica.ephemerals.get(session_id)
     wanted = [] if paths is None else clone_order(paths.ordered())
@@ -159,9 +160,11 @@ NO_RESULTS: Final = _RESULTS_END
 def read_multi(replica: Replica, request: MultiReadRequest, credentials: Credentials) -> tuple[int, bytes]:
     """Answers multiRead with (error code, encoded results). Each operation succeeds or fails on its own.
 
-    A null path stops it with MARSHALLING_ERROR. As in ZooKeeper, the results before that path are still sent.
+    A null path ends the request with MARSHALLING_ERROR. As in ZooKeeper, the results of the earlier operations are
+    still sent.
 
-    Differs: a reply larger than MULTI_READ_BYTES_MAX gives MARSHALLING_ERROR, where ZooKeeper can run out of memory.
+    A reply larger than MULTI_READ_BYTES_MAX also gives MARSHALLING_ERROR. ZooKeeper has no such limit and can run out
+    of memory.
     """
     parts: list[bytes] = []
     size = 0

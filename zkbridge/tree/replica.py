@@ -1,4 +1,4 @@
-"""The replica: the complete tree of znodes and the sessions in memory, as of one revision.
+"""The replica: an in-memory copy of all znodes and sessions in the store, as of one etcd revision.
 
 Invariants:
 1. `zxid` never decreases.
@@ -42,12 +42,15 @@ from zkbridge.tree.znode import CONTAINER_OWNER, INT32_MAX, Znode, is_session_ow
 _CONFIG_ENTRIES: Final = [AclEntry(READ, "world", "anyone")]
 CONFIG_ACL: Final = tuple(_CONFIG_ENTRIES)
 CONFIG_AVERSION: Final = -1
-"""The ACL version of `/zookeeper/config` on a fresh server. Its ACL is read-only; other system znodes are open."""
+"""The ACL version of `/zookeeper/config` on a fresh server, where it is the only znode with a read-only ACL."""
 CONFIG_VERSION: Final = -1
-"""The data version of `/zookeeper/config` while it lists the members. A setData reaches -1 only by overflow."""
+"""The data version that `/zookeeper/config` has while it holds the ensemble's member list.
+
+A client's setData can produce this version only by integer overflow.
+"""
 
 CHILD_LISTS_MAX: Final = 10_000
-"""The most encoded child lists that are cached. They are large and cheap to rebuild, so a full cache is cleared."""
+"""The most getChildren results that are cached. They are large and cheap to rebuild, so a full cache is cleared."""
 
 
 _STATS_END: Final = "/" + STATS_NAME
@@ -59,7 +62,7 @@ def _size_of(data: bytes | None) -> int:
 
 @final
 class SessionRecord:
-    """A session as stored: its negotiated timeout, its password, and the server (`bridge`) that has its connection."""
+    """A session's stored timeout and password. `bridge` names the server that the client is connected to."""
 
     __slots__ = ("bridge", "password", "session_id", "timeout_ms")
 
@@ -71,14 +74,20 @@ class SessionRecord:
 
 
 def with_version(members: bytes | None, revision: int) -> bytes:
-    """Returns the data of /zookeeper/config: the member lines plus `version=<revision>`, unless they have a version."""
+    """Returns the data of /zookeeper/config: the `members` text plus `version=<revision>`.
+
+    A text that already has a version is returned unchanged.
+    """
     text = members or b""
     return text if b"version=" in text else text + b"version=%x" % revision
 
 
 @final
 class Replica:
-    """The in-memory tree with its sessions and indexes. Any code may read it; only `apply` and the loader change it."""
+    """The in-memory tree of znodes, with the sessions and indexes.
+
+    Any code may read it. Only `apply` and the code that loads the tree from the store may change it.
+    """
 
     __slots__ = (
         "child_lists",
@@ -114,7 +123,7 @@ class Replica:
         self._make_system_znodes()
 
     def _make_system_znodes(self) -> None:
-        """Creates the four znodes of a fresh server. They have no key in the store until they change."""
+        """Creates the four built-in znodes, such as `/zookeeper`. Each gets an etcd key only once it changes."""
         for path in sorted(SYSTEM_PATHS):
             self.znodes[path] = Znode(b"", OPEN_ACL, 0, 0, 0)
             self.data_bytes += len(path)
@@ -127,7 +136,7 @@ class Replica:
         config.aversion = CONFIG_AVERSION
 
     def show_config(self, text: bytes, version: int, now_ms: int) -> None:
-        """Sets the member list that /zookeeper/config shows from startup, without writing a key to the store."""
+        """Puts the ensemble's initial member list into /zookeeper/config, in memory only. `version` is the mzxid."""
         config = self.znodes[CONFIG_PATH]
         self.set_data(CONFIG_PATH, config, text)
         config.version = CONFIG_VERSION
@@ -135,7 +144,7 @@ class Replica:
         config.mtime = now_ms
 
     def set_data(self, path: str, znode: Znode, data: bytes | None) -> int:
-        """Replaces a znode's data and updates the totals. Returns by how many bytes the data grew."""
+        """Replaces a znode's data and updates the tree's size statistics. Returns by how many bytes the data grew."""
         added_bytes = _size_of(data) - _size_of(znode.data)
         znode.data = data
         znode.stat_cache = None
@@ -146,7 +155,7 @@ class Replica:
         return added_bytes
 
     def clear(self) -> None:
-        """Empties the replica before a reload. Keeps the content of /zookeeper/config."""
+        """Empties the tree before it is reloaded from the store. Keeps the content of /zookeeper/config."""
         config = self.znodes[CONFIG_PATH]
         self.znodes.clear()
         self.ephemerals.clear()
@@ -163,7 +172,11 @@ class Replica:
     # Applying
 
     def apply(self, revision: int, changes: list[Change]) -> None:
-        """Applies one revision's changes, and saves in them the requested Stats and the ACLs of deleted znodes."""
+        """Applies the changes of one etcd revision to the tree.
+
+        It also fills in two results on the change objects: the new Stat if `wants_stat` is set, and the last ACL of a
+        deleted znode.
+        """
         for change in changes:
             if isinstance(change, DataSet):
                 znode = self.znodes[change.path]
@@ -183,7 +196,7 @@ class Replica:
                 self._delete(revision, change)
             else:
                 self._apply_rare(revision, change)
-        assert revision >= self.zxid  # I1
+        assert revision >= self.zxid  # invariant 1
         self.zxid = revision
 
     def _create(self, revision: int, change: ZnodeCreated) -> None:
@@ -286,8 +299,8 @@ class Replica:
             if znode.owner != 0:
                 self.index_owner(path, znode.owner)
         if change.czxid != znode.czxid:
-            # A children key that is older than the znode is ignored, and a znode that never had children has no such
-            # key.
+            # The stored child count is ignored if its etcd key is older than the znode. A znode that never had children
+            # has no such key.
             if znode.pzxid < change.czxid or (znode.created_count == 0 and znode.pzxid == znode.czxid):
                 znode.created_count = 0
                 znode.pzxid = change.czxid
@@ -306,7 +319,10 @@ class Replica:
     # Quotas
 
     def _update_quota(self, path: str, added: int, added_bytes: int) -> None:
-        """Adds a change at `path` to the stats of the quota that covers it. Source: DataTree.updateQuotaStat."""
+        """Adds `added` znodes and `added_bytes` bytes to the usage statistics of the quota that covers `path`.
+
+        Source: ZooKeeper DataTree.updateQuotaStat.
+        """
         over = self.quotas.covering_path(path)
         if over == "":
             return
@@ -323,7 +339,10 @@ class Replica:
         self.set_data(stats_path, znode, encode_figures(figures))
 
     def _recount_quota(self, stats_path: str) -> None:
-        """Recomputes a quota's stats znode that is new, just loaded or unparsable. Source: DataTree.getCounts."""
+        """Recomputes the usage in a quota's `zookeeper_stats` znode from the subtree that the quota covers.
+
+        This is needed when that znode is new, just loaded or unparsable. Source: ZooKeeper DataTree.getCounts.
+        """
         path = stats_path[len(QUOTA_PATH) : -len(_STATS_END)] or "/"
         count, size = self.subtrees.below(path)
         znode = self.znodes.get(path)
@@ -333,7 +352,7 @@ class Replica:
         self.set_data(stats_path, self.znodes[stats_path], encode_figures({COUNT: count, BYTES: size}))
 
     def count_quotas(self) -> None:
-        """Finds all quotas after loading and computes their stats. Source: ZooKeeper DataTree.setupQuota."""
+        """Finds all quotas in a newly loaded tree and computes their usage. Source: ZooKeeper DataTree.setupQuota."""
         paths = [QUOTA_PATH]
         stats: list[str] = []
         while paths:
@@ -352,13 +371,13 @@ class Replica:
     # Indexes
 
     def count_znode(self, path: str, parent_path: str, data: bytes | None, sign: int) -> None:
-        """Adds a znode to the totals (`sign` 1), or removes it from them (-1)."""
+        """Updates the tree's size and descendant counts for a znode that was added (`sign` 1) or removed (-1)."""
         size = _size_of(data)
         self.data_bytes += sign * (len(path) + size)
         self.subtrees.add(parent_path, sign, sign * size)
 
     def index_owner(self, path: str, owner: int) -> None:
-        """Adds a znode to the index of ephemerals, containers or TTL znodes, depending on its owner."""
+        """Adds a znode to the index of ephemerals, containers or TTL znodes. `owner` encodes which kind it is."""
         if is_session_owner(owner):
             paths = self.ephemerals.get(owner)
             if paths is None:
@@ -389,7 +408,7 @@ class Replica:
     # Self-check
 
     def check_invariants(self) -> None:
-        """Raises AssertionError when an index disagrees with the znodes. Linear in the tree."""
+        """Raises AssertionError if an index disagrees with the znodes. Takes time linear in the number of znodes."""
         children: dict[str, set[str]] = {}
         ephemerals: dict[int, set[str]] = {}
         containers: set[str] = set()
@@ -413,9 +432,9 @@ class Replica:
                 ttl_znodes.add(path)
         assert {
             path: znode.children for path, znode in self.znodes.items() if znode.children is not None
-        } == children  # I2
+        } == children  # invariant 2
         indexed = {owner: set(paths.ordered()) for owner, paths in self.ephemerals.items() if len(paths)}
-        assert ephemerals == indexed  # I3
+        assert ephemerals == indexed  # invariant 3
         assert containers == self.containers
         assert ttl_znodes == self.ttl_znodes
         assert data_bytes == self.data_bytes
@@ -427,6 +446,6 @@ class Replica:
         totals: dict[str, tuple[int, int]] = {}
         for path in sorted(self.znodes, key=len, reverse=True):
             count, size = totals.get(path, (0, 0))
-            assert self.subtrees.below(path) == (count, size), path  # I3
+            assert self.subtrees.below(path) == (count, size), path  # invariant 3
             parent_count, parent_size = totals.get(parent_of(path), (0, 0))
             totals[parent_of(path)] = (parent_count + count + 1, parent_size + size + _size_of(self.znodes[path].data))

@@ -1,7 +1,7 @@
-"""The number of descendants of each znode and the bytes of their data, updated with every change.
+"""Keeps, for each znode, the number of its descendants and the total size of their data.
 
-getAllChildrenNumber and a quota's statistics read them, so neither walks the tree. A change costs one addition for each
-ancestor, and only znodes with children have an entry.
+getAllChildrenNumber and quota statistics read these totals, so they need not walk the tree. A change to a znode costs
+one addition for each of its ancestors. Only znodes with children have an entry. For example:
 
     /a (3 bytes), /a/b (5 bytes), /a/b/c (7 bytes)      /a: 2 descendants, 12 bytes      /a/b: 1 descendant, 7 bytes
 """
@@ -27,7 +27,7 @@ class _Totals:
 
 @final
 class Subtrees:
-    """Keeps the descendant count and data size of every znode that has children. The replica owns it."""
+    """Keeps the descendant count and the descendants' data size for every znode that has children."""
 
     __slots__ = ("_totals",)
 
@@ -35,7 +35,10 @@ class Subtrees:
         self._totals: Final[dict[str, _Totals]] = {}
 
     def add(self, parent_path: str, znode_count: int, data_bytes: int) -> None:
-        """Records that a child of `parent_path` was created (count 1), deleted (-1) or changed in size (0)."""
+        """Updates the totals of `parent_path` and its ancestors after a change to a child of `parent_path`.
+
+        `znode_count` is 1 for a create, -1 for a delete and 0 for a setData. `data_bytes` is the change in data size.
+        """
         totals = self._totals.get(parent_path)
         if totals is None:
             above = None if parent_path == "/" else self._totals[parent_of(parent_path)]

@@ -16,7 +16,7 @@ __all__ = ["X500Error", "is_x500_name", "name_of_subject"]
 _SEQUENCE: Final = 0x30
 _OID: Final = 0x06
 _TEXT_TAGS: Final = frozenset((0x0C, 0x13, 0x14, 0x16, 0x1B, 0x1E))
-"""UTF8String, PrintableString, T61String, IA5String, GeneralString, BMPString."""
+"""The ASN.1 tags of the string types: UTF8String, PrintableString, T61String, IA5String, GeneralString, BMPString."""
 _KEYWORDS: Final = {
     "2.5.4.3": "CN",
     "2.5.4.6": "C",
@@ -53,7 +53,7 @@ _KNOWN_KEYWORDS: Final = frozenset(
         *("INITIALS", "GENERATION", "EMAIL", "EMAILADDRESS", "UID", "SERIALNUMBER"),
     )
 )
-"""The attribute keywords that Java's parser accepts. It prints only those in `_KEYWORDS`."""
+"""The attribute keywords that Java accepts when it parses an X.500 name. Java prints only the subset `_KEYWORDS`."""
 _OID_TEXT: Final = re.compile(r"(?:[01]\.[1-3]?[0-9]|2\.(?:0|[1-9][0-9]*))(?:\.(?:0|[1-9][0-9]*))*")
 _QUOTED: Final = re.compile(r'"(?:[^"\\]|\\[0-9A-Fa-f]{2}|\\[,=+<>#;"\\\n])*"[ \n]*')
 _HEXADECIMAL: Final = re.compile(r"#(?:[0-9A-Fa-f]{2})+")

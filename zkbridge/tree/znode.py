@@ -16,13 +16,19 @@ from zkbridge.tree.acl import Acl
 INT32_MAX: Final = 2**31 - 1
 
 CONTAINER_OWNER: Final = -(2**63)
-"""Stored owner of a container: 0x8000000000000000 as a signed number. Source: ZooKeeper EphemeralType."""
+"""The value of a znode's owner field that marks a container: 0x8000000000000000 as a signed number.
+
+Source: ZooKeeper EphemeralType.
+"""
 
 TTL_OWNER: Final = -(2**56)
-"""Stored owner of a TTL node: 0xff00000000000000 plus the TTL in milliseconds, as a signed number."""
+"""The base value of the owner field of a TTL znode: 0xff00000000000000 as a signed number. The TTL in ms is added."""
 
 TTL_MS_MAX: Final = 2**40 - 1
-"""The largest TTL in milliseconds. Bits 40 to 55 of the owner are reserved."""
+"""The largest TTL in milliseconds. The TTL is stored in the low 40 bits of a znode's owner field.
+
+ZooKeeper reserves bits 40 to 55.
+"""
 
 STAT: Final = layout("qqqqiiiqiiq")
 """The wire layout of a Stat.
@@ -32,12 +38,12 @@ czxid | mzxid | ctime | mtime | version | cversion | aversion | ephemeralOwner |
 
 
 def is_session_owner(owner: int) -> bool:
-    """Returns True if a znode's stored owner is a session id, which makes the znode ephemeral."""
+    """Returns True if a znode's owner field is a session id, and not 0 or the marker of a container or TTL znode."""
     return owner > 0 or (owner < TTL_OWNER and owner != CONTAINER_OWNER)
 
 
 def ttl_of(owner: int) -> int:
-    """Returns the TTL in milliseconds that is encoded in a stored owner, or 0 if the znode has no TTL."""
+    """Returns the TTL in milliseconds that is encoded in a znode's owner field, or 0 if the znode has no TTL."""
     return owner - TTL_OWNER if TTL_OWNER < owner < 0 else 0
 
 
@@ -49,7 +55,7 @@ def wrap_int32(number: int) -> int:
 @final
 @mypyc_attr(acyclic=True)
 class Znode:
-    """One znode in memory. Only the replica and its loader change it."""
+    """One znode of the in-memory tree. Only `Replica` and the code that loads the tree from the store may change it."""
 
     __slots__ = (
         "acl",

@@ -1,12 +1,12 @@
 """ZooKeeper watches: registers them, fires their events, and restores them after a client reconnects.
 
-Start with `table`. `events` encodes a notification, and `resume` implements setWatches. The package is pure. It may
+Start with `table`. `events` encodes a notification, and `resume` implements setWatches. The package does no I/O. It may
 import tree, jute, summary, types and errors.
 
 Invariants:
 1. A watch belongs to one connection and is removed when that connection closes.
 2. Each event is sent to a connection at most once.
-3. A one-shot watch is removed when it fires, even if the ACL hides the event from its connection.
+3. A one-shot watch is removed when it fires, even if the znode's ACL keeps the client from receiving the event.
 """
 
 from zkbridge.watches.events import (

@@ -38,10 +38,11 @@ def resume_watches(
     persistent_paths: PathVector = (),
     recursive_paths: PathVector = (),
 ) -> int:
-    """Restores a client's watches in list order: sends an event if the znode changed, else registers the watch.
+    """Implements setWatches: sends an event for each znode that changed after `relative_zxid`, and watches the rest.
 
-    ACLs are not checked. Returns OK, or MARSHALLING_ERROR at the first null list or at a null path in the first three
-    lists. As in ZooKeeper, the watches before it stay registered. Raises ProtocolError at the connection's watch limit.
+    Paths are handled in list order, and ACLs are not checked. Returns OK, or stops with MARSHALLING_ERROR at a null
+    list or at a null data, exist or child path. As in ZooKeeper, the watches that were set before the error stay.
+    Raises ProtocolError if the connection exceeds its limit on watches.
     """
     if data_paths is None:
         return MARSHALLING_ERROR

@@ -1,7 +1,7 @@
 """The watch table of one server: records which connections watch which paths, and sends them events.
 
-ZooKeeper keeps two tables, data and child, whose cells (connection, path) hold a set of modes. Each mode appears in
-fixed tables, so four plain maps are equivalent:
+ZooKeeper keeps two tables, one for data watches and one for child watches. Each (connection, path) entry there holds a
+set of watch modes. A mode always appears in the same tables, so this module uses four plain maps instead:
 
     map          in ZooKeeper's tables                    set by
     _data        data, STANDARD                           exists, getData
@@ -9,16 +9,21 @@ fixed tables, so four plain maps are equivalent:
     _persistent  data and child, PERSISTENT (always both) addWatch mode 0
     _recursive   data, RECURSIVE                          addWatch mode 1
 
-Worked example, connections A and B: A getData(/a), A getChildren(/), B addWatch(/, recursive)
-    setData /a    A: 3 /a            B: 3 /a         left: A child /, B recursive /
-    delete  /a    A: 4 /             B: 2 /a         left: B recursive /        (never type 4 to B)
+Example: connection A calls getData(/a) and getChildren(/), and connection B calls addWatch(/, recursive).
+
+    write        event for A             event for B           watches left
+    setData /a   NodeDataChanged /a      NodeDataChanged /a    A child /, B recursive /
+    delete /a    NodeChildrenChanged /   NodeDeleted /a        B recursive /
+
+A recursive watch never gets NodeChildrenChanged.
 
 Invariants:
-1. `_x[path]` holds a watcher if and only if that watcher's `_Watched.x` holds the path. No empty inner map is kept.
-2. A watcher receives each event at most once, however many of its watches match.
-3. An event removes the one-shot watches that it matches, even if the ACL hides it from their watchers.
-4. A dropped watcher disappears from the connection counts and listings at once. `sweep` removes its watches in slices,
-   and until then it may still be sent events.
+1. Each of the four maps lists a connection under a path if and only if the connection's `_Watched` lists that path for
+   the same kind of watch. A path without watchers has no entry.
+2. A connection receives each event at most once, however many of its watches match.
+3. An event removes the one-shot watches that it matches, even if the ACL hides the event from their connections.
+4. After `drop`, a connection disappears from the connection counts and listings at once. `sweep` removes its watches in
+   batches, and until then events may still be sent to the connection.
 
 Source: ZooKeeper WatchManager.triggerWatch, DataTree (3.9); docs/zookeeper-protocol.md.
 """
@@ -60,7 +65,7 @@ silently not setting a watch would break its client.
 """
 
 SWEEP_STEP: Final = 1000
-"""The number of watches that one call of `sweep` removes."""
+"""The most watches of a closed connection that one call of `WatchTable.sweep` removes."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -75,15 +80,15 @@ class Watcher(ABC):
 
     @abstractmethod
     def send(self, frame: bytes) -> None:
-        """Queues one encoded event for the client. It must not call back into the watch table."""
+        """Queues one encoded event for the client. An implementation must not call back into the watch table."""
 
 
 @final
 class _Watched:
     """The paths that one connection watches, by kind of watch.
 
-    `is_listed` is set once the connection has had a watch in ZooKeeper's data table. ZooKeeper keeps listing and
-    counting such a connection after its last watch has fired.
+    `is_listed` is set once the connection has had a data, persistent or recursive watch. ZooKeeper's four-letter words
+    list and count such a connection even after its last watch has fired.
     """
 
     __slots__ = ("child", "data", "is_listed", "persistent", "recursive")
@@ -128,11 +133,11 @@ class WatchTable:
         self._persistent: Final[dict[str, _Watchers]] = {}
         self._recursive: Final[dict[str, _Watchers]] = {}
         self._recursive_lengths: Final[set[int]] = set()
-        """The lengths of all paths that have or had a recursive watch."""
+        """The string lengths of all paths that have or had a recursive watch. Other ancestors need no lookup."""
         self._watched: Final[dict[Watcher, _Watched]] = {}
         self._dropped: Final[deque[tuple[Watcher, _Watched]]] = deque()
         self._deleted_acls: Final[dict[str, Acl]] = {}
-        """The last ACLs of the znodes that the revision being fired deletes. It is filled on first use."""
+        """The last ACL of each znode that the current revision deletes. `_acl_of` fills the map on first use."""
         # The number of watchers per event, for mntr. Events without watchers are not counted.
         self.created: Final = Summary()
         self.deleted: Final = Summary()
@@ -144,18 +149,18 @@ class WatchTable:
     # Registration.
 
     def add_data(self, path: str, watcher: Watcher) -> None:
-        """Registers the one-shot watch of exists or getData. Raises ProtocolError at the watch limit."""
+        """Registers the one-shot watch of exists or getData. Raises ProtocolError if the client has too many."""
         watched = self._watched_of(watcher)
         watched.is_listed = True
         self._register(self._data, watched.data, path, watcher, watched)
 
     def add_child(self, path: str, watcher: Watcher) -> None:
-        """Registers the one-shot watch of getChildren. Raises ProtocolError at the watch limit."""
+        """Registers the one-shot watch of getChildren. Raises ProtocolError if the client has too many."""
         watched = self._watched_of(watcher)
         self._register(self._child, watched.child, path, watcher, watched)
 
     def add_persistent(self, path: str, watcher: Watcher, recursive: bool) -> None:
-        """Registers a persistent or recursive watch (addWatch). Raises ProtocolError at the watch limit."""
+        """Registers a persistent or recursive watch (addWatch). Raises ProtocolError if the client has too many."""
         watched = self._watched_of(watcher)
         watched.is_listed = True
         if recursive:
@@ -198,18 +203,21 @@ class WatchTable:
         return OK
 
     def drop(self, watcher: Watcher) -> None:
-        """Forgets a closed connection, and queues its watches, if it has any, for removal by `sweep`."""
+        """Unregisters a closed connection. Its watches stay in the table until calls of `sweep` remove them."""
         watched = self._watched.pop(watcher, None)
         if watched is not None:
             self._dropped.append((watcher, watched))
 
     @property
     def needs_sweep(self) -> bool:
-        """True while watches of dropped connections remain in the maps (I4)."""
+        """True while the table still holds watches of closed connections, which `sweep` must remove (invariant 4)."""
         return len(self._dropped) > 0
 
     def sweep(self) -> None:
-        """Removes up to `SWEEP_STEP` watches of the connection that was dropped first."""
+        """Removes up to `SWEEP_STEP` watches of one closed connection, oldest connection first.
+
+        The bound keeps a connection with many watches from blocking the event loop.
+        """
         watcher, watched = self._dropped[0]
         left_count = SWEEP_STEP
         for path_map, paths in self._maps_of(watched):
@@ -223,7 +231,10 @@ class WatchTable:
     # Firing.
 
     def fire(self, changes: list[Change], replica: Replica, zxid: int) -> None:
-        """Sends the watch events for one revision's changes, in order. `replica` must have applied them all."""
+        """Sends the watch events for one revision's changes, in order.
+
+        The in-memory tree `replica` must already include all these changes.
+        """
         if not (self._data or self._child or self._persistent or self._recursive):
             return
         for change in changes:
@@ -248,10 +259,10 @@ class WatchTable:
             self._deleted_acls.clear()
 
     def _acl_of(self, path: str, changes: Sequence[Change], replica: Replica) -> Acl:
-        """Returns the ACL that filters an event about a znode whose data or children changed.
+        """Returns the ACL that decides which watchers may receive a data or children event for `path`.
 
-        If a later change of the same revision deleted the znode, its last ACL is used. Differs: if one multi changes
-        the ACL after the change that caused the event, the later ACL is used.
+        This is the znode's ACL after all `changes`, or its last ACL if one of them deleted the znode. ZooKeeper differs
+        if a multi sets the ACL after the operation that caused the event: it uses the earlier ACL.
         """
         znode = replica.znodes.get(path)
         if znode is not None:
@@ -294,9 +305,9 @@ class WatchTable:
             self.event_bytes += _notify(recipients, encode_event(NODE_CHILDREN_CHANGED, parent, zxid), acl)
 
     def _take_data_watchers(self, path: str) -> _Watchers | None:
-        """Returns the watchers of a change to `path` itself, and removes their one-shot data watches.
+        """Returns the connections to notify when the znode at `path` is created, deleted or gets new data.
 
-        The caller may modify the result.
+        Removes the one-shot data watches on `path`. The caller may modify the result.
         """
         recipients = self._data.pop(path, None)
         if recipients is not None:
@@ -316,7 +327,7 @@ class WatchTable:
     # Counts and listings. ZooKeeper's four-letter words show the data table only, mntr counts both.
 
     def watch_count(self) -> int:
-        """Returns the number of watches as ZooKeeper counts them in its two tables (mntr's zk_watch_count)."""
+        """Returns mntr's zk_watch_count. As in ZooKeeper, a persistent watch counts as a data and a child watch."""
         count = 0
         for watched in self._watched.values():
             count += _data_count(watched) + len(watched.child)
@@ -334,7 +345,7 @@ class WatchTable:
         ]
 
     def data_summary(self) -> tuple[int, int, int]:
-        """Returns the numbers of connections, paths and watches in ZooKeeper's data table, for `wchs`."""
+        """Returns the numbers of connections, paths and watches for `wchs`. As in ZooKeeper, it omits child watches."""
         connections = 0
         watches = 0
         for watched in self._watched.values():
@@ -355,14 +366,17 @@ class WatchTable:
         return [watcher for watcher, watched in self._watched.items() if watched.is_listed]
 
     def data_path_lists(self, watcher: Watcher) -> list[list[str]]:
-        """Returns copies of one connection's data, persistent and recursive watch paths. The lists may overlap."""
+        """Returns three new lists: the paths of one connection's data, persistent and recursive watches.
+
+        A path may be in several lists. For an unknown connection the result is one empty list.
+        """
         watched = self._watched.get(watcher)
         if watched is None:
             return [[]]
         return [list(watched.data), list(watched.persistent), list(watched.recursive)]
 
     def all_data_path_lists(self) -> list[list[str]]:
-        """Returns copies of all paths with data, persistent and recursive watches. The lists may overlap."""
+        """Returns three new lists: all paths with data, persistent and recursive watches. A path may be in several."""
         return [list(self._data), list(self._persistent), list(self._recursive)]
 
     def data_watchers(self, path: str) -> list[Watcher]:
@@ -373,17 +387,17 @@ class WatchTable:
         return [watcher for watcher in found if watcher in self._watched]
 
     def check_invariants(self) -> None:
-        """Assert the module's invariant 1."""
+        """Raises AssertionError if the index by path and the index by connection disagree (invariant 1)."""
         for watchers in (self._data, self._child, self._persistent, self._recursive):
-            assert all(watchers.values()), "an empty inner map is kept"  # I1
+            assert all(watchers.values()), "an empty inner map is kept"  # invariant 1
         everyone = [*self._watched.items(), *self._dropped]
         for watcher, watched in everyone:
             for path_map, paths in self._maps_of(watched):
-                assert all(path_map[path][watcher] is watched for path in paths)  # I1
+                assert all(path_map[path][watcher] is watched for path in paths)  # invariant 1
         for index, path_map in enumerate((self._data, self._child, self._persistent, self._recursive)):
             cells = sum(len(watchers) for watchers in path_map.values())
             listed = sum(len(self._maps_of(watched)[index][1]) for _, watched in everyone)
-            assert cells == listed, f"{cells} cells, {listed} listed"  # I1
+            assert cells == listed, f"{cells} cells, {listed} listed"  # invariant 1
 
     def _maps_of(self, watched: _Watched) -> list[tuple[dict[str, _Watchers], set[str]]]:
         return [
@@ -417,7 +431,8 @@ class WatchTable:
 def _data_count(watched: _Watched) -> int:
     """Counts the distinct paths on which one connection has a data, persistent or recursive watch.
 
-    It does not iterate over the one-shot watches: there can be a million, and every metrics scrape calls this.
+    Every metrics scrape calls this function, so it avoids iterating over the one-shot watches, which can number a
+    million.
     """
     data = watched.data
     persistent = watched.persistent
@@ -445,7 +460,10 @@ def _remove_cell(path_map: dict[str, _Watchers], path: str, watcher: Watcher) ->
 
 
 def _union(first: _Watchers | None, second: _Watchers) -> _Watchers:
-    """Merges two maps of watchers into one that the caller may modify. Reuses `first` and leaves `second` unchanged."""
+    """Returns the union of two maps of watchers, which the caller may modify.
+
+    `first` is updated in place if it is given. `second` is never changed.
+    """
     if first is None:
         return second.copy()
     first.update(second)

@@ -1,4 +1,4 @@
-"""Finds the access restrictions in the variables of the official, Bitnami and Confluent ZooKeeper images.
+"""Finds access restrictions in the environment variables of the official, Bitnami and Confluent ZooKeeper images.
 
 Sources: docker-entrypoint.sh of the official image, Bitnami's libzookeeper.sh and zookeeper-env.sh, and Confluent's
 zookeeper.properties.template.
@@ -27,7 +27,7 @@ _VALUES: Final = {
     "ZOOKEEPER_SSL_OCPS": "ssl.ocsp",
     "ZOOKEEPER_SSL_QUORUM_OCPS": "ssl.quorum.ocsp",
 }
-"""Maps each variable that sets a zoo.cfg key directly to that key."""
+"""Maps a container image's environment variable to the zoo.cfg key that receives the variable's value."""
 _SWITCHES: Final = {
     "ZOO_ENABLE_AUTH": (True, _SASL_REQUIRED, "true"),
     "ALLOW_ANONYMOUS_LOGIN": (False, _SASL_REQUIRED, "true"),
@@ -37,12 +37,12 @@ _SWITCHES: Final = {
     "ZOO_TLS_QUORUM_ENABLE": (True, "sslQuorum", "true"),
     "ZOO_ENABLE_ADMIN_SERVER": (False, "admin.enableServer", "false"),
 }
-"""Maps each Bitnami switch to the boolean that restricts access, and to the equivalent zoo.cfg key and value.
+"""The on/off variables of Bitnami's image: (the state that restricts access, equivalent zoo.cfg key, its value).
 
-With ZOO_ENABLE_AUTH, Bitnami's image gives the root an ACL for the SASL users, which locks out anonymous clients.
+With ZOO_ENABLE_AUTH, Bitnami's image gives the root znode an ACL for the SASL users, which locks out anonymous clients.
 """
 _KEY_PREFIXES: Final = ("ZOOKEEPER_", "ZOO_CFG_")
-"""The prefixes after which the variables of Confluent and Bitnami can spell any zoo.cfg key."""
+"""In Confluent's and Bitnami's images, a variable named with one of these prefixes plus a zoo.cfg key sets the key."""
 _QUORUM_KEYS: Final = "clientAuth crl ocsp enabledProtocols protocol ciphersuites context.supplier.class"
 _BY_FOLDED: Final = {
     fold(name): name
@@ -56,7 +56,7 @@ _FILE_SUFFIX: Final = "_FILE"
 
 @dataclass(frozen=True, slots=True)
 class AskedRestriction:
-    """An image variable that restricts access, with the equivalent zoo.cfg key and value."""
+    """A container image's environment variable that restricts access, with the equivalent zoo.cfg key and value."""
 
     variable: str
     key: str
@@ -64,7 +64,10 @@ class AskedRestriction:
 
 
 def asked_restrictions(environment: Mapping[str, str]) -> list[AskedRestriction]:
-    """Returns the access restrictions in the environment. Raises OSError if a `_FILE` variable's file is unreadable."""
+    """Returns the access restrictions that the environment variables of ZooKeeper container images request.
+
+    A variable that ends in `_FILE` gives the path of a file with the value. Raises OSError if that file is unreadable.
+    """
     asked = [one for variable in sorted(environment) for one in _lines(variable, environment[variable].strip())]
     return [one for one in asked if (key := find_key(one.key)) is not None and key.restricts]
 

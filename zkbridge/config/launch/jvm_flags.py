@@ -1,7 +1,7 @@
-"""Turns a ZooKeeper server's JVM flags into settings, with the precedence and word splitting of its launch scripts.
+"""Converts the JVM flags of a ZooKeeper server into settings.
 
-Sources: ZooKeeper's bin/zkServer.sh, Kafka's bin/zookeeper-server-start.sh and kafka-run-class.sh, Debian's
-zookeeper.service, and the manual of the `java` command.
+Precedence and word splitting are those of ZooKeeper's launch scripts. Sources: ZooKeeper's bin/zkServer.sh, Kafka's
+bin/zookeeper-server-start.sh and kafka-run-class.sh, Debian's zookeeper.service, and the manual of the `java` command.
 """
 
 import re
@@ -24,7 +24,10 @@ __all__ = ["VARIABLES", "with_jvm_flags"]
 
 _ZOOKEEPER_VARIABLES: Final = ("SERVER_JVMFLAGS", "JVMFLAGS")
 _JVM_VARIABLES: Final = ("JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS")
-"""The variables that the JVM reads itself, honoring quotes. A shell expands the others and splits them at spaces."""
+"""The environment variables that the JVM itself reads, and in which quotes are honored.
+
+All other variables with JVM flags are expanded by a shell, which splits them at every space.
+"""
 VARIABLES: Final = (
     *_JVM_VARIABLES[:2],
     "JAVA_OPTS",
@@ -40,9 +43,9 @@ VARIABLES: Final = (
     *_ZOOKEEPER_VARIABLES,
     _JVM_VARIABLES[2],
 )
-"""All variables that may hold JVM flags. A later variable overrides an earlier one."""
+"""All environment variables that may hold JVM flags. A variable later in this list overrides an earlier one."""
 _SCRIPT_VARIABLES: Final = ("JAVA_OPTS", "ZOOKEEPER_SERVER_OPTS", "ZOOMAIN")
-"""The variables that the launchers of ZooKeeper and Kafka take only from scripts, not from their environment."""
+"""The variables that reach ZooKeeper's or Kafka's JVM only if a launch script sets them, and not when inherited."""
 _MAIN_CLASS: Final = re.compile(r"org\.apache\.zookeeper\.server\.[\w.]+")
 _ADDRESS_KEYS: Final = ("clientPortAddress", "admin.serverAddress")
 _SERVER_PROPERTY: Final = re.compile(r"zookeeper\.(?!ssl\.)[\w.]+")
@@ -58,7 +61,10 @@ _FILE_ESCAPES: Final = {"n": "\n", "r": "\r", "t": "\t", "f": "\f"}
 
 
 def with_jvm_flags(zoo_cfg: ZooCfg | None, config_path: str | None, environment: Mapping[str, str]) -> ZooCfg:
-    """Adds the settings in the environment's and the scripts' JVM flags to those of the zoo.cfg, if there is one."""
+    """Returns `zoo_cfg` extended by the settings in the JVM flags.
+
+    The flags come from environment variables and from scripts such as java.env. `zoo_cfg` is None if there is no file.
+    """
     evaluation = evaluate_scripts(config_path, environment, VARIABLES)
     entries: list[Entry] = []
     notes: list[str] = []
@@ -88,15 +94,20 @@ def with_jvm_flags(zoo_cfg: ZooCfg | None, config_path: str | None, environment:
 
 
 def _is_for_server(text: str, entries: Sequence[Entry]) -> bool:
-    """Returns True if a variable's text names an access restriction that only a ZooKeeper server reads."""
+    """Returns True if the JVM flags in `text` or `entries` include an access restriction for a ZooKeeper server.
+
+    Properties that clients also read do not count.
+    """
     names = _SERVER_PROPERTY.findall(" ".join((text, *(entry.written for entry in entries))))
     return bool(restrictions_in(" ".join(names)))
 
 
 def _tolerated(entry: Entry) -> Entry | None:
-    """Downgrades the errors of a flag that may be meant for another Java program, unless it starts with `zookeeper.`.
+    """Keeps a JVM flag that may be meant for another Java program from preventing startup.
 
-    Returns None if the flag should be dropped silently.
+    A flag with the prefix `zookeeper.` is returned unchanged. For a flag without the prefix:
+    - if ZooKeeper requires the prefix, the result is None and the caller drops the flag;
+    - if the value is invalid, the flag is marked as ignored.
     """
     if entry.key is None or entry.written.startswith(PREFIX):
         return entry
@@ -107,7 +118,10 @@ def _tolerated(entry: Entry) -> Entry | None:
 
 
 def _foreign_jaas_fault(path: str) -> str:
-    """Returns the reason to ignore a JAAS file, or "" if the file is valid or has a ZooKeeper server's section."""
+    """Returns why a JAAS file that may belong to another Java program is ignored, or "" if the file is used.
+
+    A file is ignored if it is unreadable, or if it is malformed and does not mention ZooKeeper's server section.
+    """
     try:
         text = read_text(path)
     except OSError as error:
@@ -120,7 +134,10 @@ def _foreign_jaas_fault(path: str) -> str:
 
 
 def _restriction_only(entry: Entry, *, has_file: bool) -> Entry:
-    """Marks a flag as ignored unless it restricts access, because it was probably meant for another program."""
+    """Marks a JVM flag as ignored unless the flag restricts access.
+
+    This applies to general variables such as JAVA_OPTS, whose flags are probably meant for another program.
+    """
     key = entry.key
     if key is None or key.outcome is not Outcome.WORKS or entry.name.startswith("ssl."):
         return entry
@@ -134,7 +151,7 @@ def _restriction_only(entry: Entry, *, has_file: bool) -> Entry:
 
 
 def _words(evaluation: Evaluation, variable: str) -> Iterator[tuple[str, str]]:
-    """Yields each JVM flag in a variable, with its origin."""
+    """Yields each JVM flag in a shell variable, together with a text that names where the flag was set."""
     text = evaluation.stages[-1][1][variable]
     if variable in _JVM_VARIABLES:
         words = _split_with_quotes(evaluation, variable, text)
@@ -154,7 +171,10 @@ def _split_with_quotes(evaluation: Evaluation, origin: str, text: str) -> list[s
 
 
 def _expanded(evaluation: Evaluation, word: str, origin: str, depth: int) -> Iterator[tuple[str, str]]:
-    """Yields the word, or the flags in the file that it names as `@file` or `-XX:VMOptionsFile=file`."""
+    """Expands a JVM argument of the form `@file` or `-XX:VMOptionsFile=file` into the flags in that file.
+
+    Any other argument is yielded unchanged. Each flag is paired with a text that names where the flag was set.
+    """
     if not word.startswith(("@", _OPTIONS_FILE)) or word.startswith("@@"):
         yield word, origin
         return
@@ -176,13 +196,16 @@ def _expanded(evaluation: Evaluation, word: str, origin: str, depth: int) -> Ite
 
 
 def _unquoted(found: re.Match[str]) -> str:
-    """Unescapes a quoted part of an argument file, in which a backslash escapes a character or continues the line."""
+    """Removes the quotes and escapes from a quoted string in a Java `@file`.
+
+    A backslash there escapes a character or continues the line.
+    """
     text = found[1] or found[2] or ""
     return re.sub(r"\\(?:\n\s*|(.))", lambda escape: _FILE_ESCAPES.get(escape[1], escape[1] or ""), text)
 
 
 def _origin(evaluation: Evaluation, variable: str, word: str) -> str:
-    """Names the script and line that added a flag to a variable, or just the variable if no script did."""
+    """Returns where the JVM flag `word` was set, for messages: the variable, plus the script and line if known."""
     stages = evaluation.stages
     for (script, after), (_, before) in zip(stages[:0:-1], stages[-2::-1], strict=True):
         if script is not None and after[variable] != before[variable] and word not in before[variable]:
@@ -194,7 +217,7 @@ def _origin(evaluation: Evaluation, variable: str, word: str) -> str:
 
 
 def _entries(evaluation: Evaluation, variable: str, words: Sequence[tuple[str, str]]) -> tuple[list[Entry], list[str]]:
-    """Splits a variable's flags into the server's settings and the names of all other flags."""
+    """Sorts the JVM flags of one variable into two lists: the server's settings, and the names of all other flags."""
     entries: list[Entry] = []
     unused: list[str] = []
     previous: Entry | None = None
@@ -218,7 +241,7 @@ def _entries(evaluation: Evaluation, variable: str, words: Sequence[tuple[str, s
 
 
 def _setting(name: str, value: str, variable: str, origin: str) -> Entry | None:
-    """Converts a system property into an entry. Returns None if the property is not a server setting."""
+    """Parses and validates the JVM flag `-Dname=value`. Returns None if the property is not a server setting."""
     key = find_key(name.removeprefix(PREFIX))
     if is_about_members(name.removeprefix(PREFIX)):
         return None
@@ -240,9 +263,9 @@ def _ignored(entry: Entry, reason: str) -> Entry:
 
 
 def _without_client_jaas(entry: Entry, settings: Mapping[str, str]) -> Entry:
-    """Marks the JAAS flag as ignored if its file has no server section, as ZooKeeper does.
+    """Marks `-Djava.security.auth.login.config` as ignored if the JAAS file has no section for a ZooKeeper server.
 
-    zkCli and Kafka share the JVM flags, so the file may be meant for them.
+    ZooKeeper ignores such a file too. It may be meant for zkCli or Kafka, which get the same JVM flags.
     """
     if entry.name != JAAS_CONFIG.key or settings.get(JAAS_SECTION.key):
         return entry
@@ -255,7 +278,10 @@ def _without_client_jaas(entry: Entry, settings: Mapping[str, str]) -> Entry:
 
 
 def _report_unreached(evaluation: Evaluation, entries: Sequence[Entry]) -> None:
-    """Warns of restrictions that a script mentions but does not pass on. ZooKeeper would not get them either."""
+    """Warns about each access restriction that appears in a launch script but not in the resulting JVM flags.
+
+    This is not an error, because ZooKeeper would not receive such a restriction either.
+    """
     reached = {entry.name for entry in entries}
     for script, _ in evaluation.stages[1:]:
         assert script is not None

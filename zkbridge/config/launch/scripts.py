@@ -1,10 +1,11 @@
-"""Runs the shell scripts in which operators set a ZooKeeper server's JVM flags, and collects the variables they set.
+"""Runs the shell scripts in which operators set a ZooKeeper server's JVM flags, and collects the resulting variables.
 
-The scripts use conditionals, functions, command substitution and other files, so a parser for a subset of the shell
-would miss flags. Instead bash sources them, as in ZooKeeper's bin/zkEnv.sh and Debian's init script.
+The scripts, such as java.env, use conditionals, functions, command substitution and other files, so a parser for a
+subset of the shell would miss flags. They are therefore run in bash, as ZooKeeper's bin/zkEnv.sh and Debian's init
+script run them.
 
 A failing script or line prevents startup if it could have set an access restriction, and causes a warning otherwise. No
-message quotes a script, because it may contain passwords.
+message quotes a script, because scripts may contain passwords.
 """
 
 import contextlib
@@ -49,13 +50,18 @@ _UNPRIVILEGED_GID: Final = 65534
 
 @dataclass(frozen=True, slots=True)
 class Script:
-    """A launch script's path and decoded text. `is_plain` is true for UTF-8 without a byte-order mark or CRLF."""
+    """A shell script that sets JVM flags, such as java.env.
+
+    `is_plain` is True if the file is UTF-8 without a byte-order mark or CRLF, so that bash can read it unchanged.
+    """
 
     path: Path
     text: str = field(repr=False)
     is_plain: bool
     owner: int
-    """The uid that can change the script: the owner of the file, its link or its directory. 0 if root owns all three.
+    """The uid of a non-root user who can change the script, or 0 if only root can.
+
+    The owners of the file, of its symbolic link and of its directory are checked in this order.
     """
 
     def code(self) -> list[tuple[int, str]]:
@@ -66,17 +72,20 @@ class Script:
 
 @dataclass(slots=True)
 class Evaluation:
-    """The result of running the launch scripts. `stages` holds the variables initially and after each script."""
+    """The result of running java.env and similar shell scripts.
+
+    `stages` holds the values of the shell variables before the first script and after each script.
+    """
 
     stages: list[tuple[Script | None, Mapping[str, str]]] = field(repr=False)
     problems: list[tuple[str, bool]] = field(default_factory=list)
-    """Each problem, paired with True if it may have dropped an access restriction."""
+    """The error messages, each with a boolean that is True if the error may have left an access restriction unset."""
 
     def report(self, problem: str, may_restrict: bool) -> None:
         self.problems.append((problem, may_restrict))
 
     def tolerate(self) -> None:
-        """Downgrades all problems so far to warnings."""
+        """Downgrades all problems that were reported so far to warnings, so that they do not prevent startup."""
         self.problems = [(problem, False) for problem, _ in self.problems]
 
     def is_set_by_script(self, variable: str) -> bool:
@@ -96,7 +105,10 @@ class Evaluation:
 
 
 def evaluate_scripts(config_path: str | None, environment: Mapping[str, str], names: Sequence[str]) -> Evaluation:
-    """Sources the scripts in ZOOCFGDIR, or else beside the zoo.cfg, and returns the values of the named variables."""
+    """Runs java.env and similar shell scripts, and returns the resulting values of the variables in `names`.
+
+    The scripts are taken from the directory ZOOCFGDIR if that is set, and otherwise from the directory of the zoo.cfg.
+    """
     evaluation = Evaluation([(None, {name: environment.get(name, "") for name in names})])
     beside = None if config_path is None else Path(config_path).absolute().parent
     named = environment.get(DIRECTORY_VARIABLE)
@@ -113,9 +125,10 @@ def evaluate_scripts(config_path: str | None, environment: Mapping[str, str], na
 
 
 def script_paths(folder: Path) -> list[Path]:
-    """Returns the launch scripts in a directory, in the order in which they are sourced.
+    """Returns java.env and the other scripts in a directory that set JVM flags, in the order in which they run.
 
-    `environment` is a common file name, so it counts only in Debian's directory or with Debian's variables.
+    Debian's script has the common name `environment`. A file of that name is included only if it is in Debian's
+    directory or sets Debian's variables.
     """
     paths = [folder / name for name in _ZOOKEEPER_SCRIPTS]
     debian = folder / _DEBIAN_SCRIPT
@@ -196,7 +209,10 @@ def _run(
 
 
 def _clean_copy(script: Script, stack: contextlib.ExitStack) -> int:
-    """Copies a script's decoded text into a memfd and returns the descriptor. The file system may be read-only."""
+    """Copies a script's decoded text into a memfd and returns the descriptor.
+
+    A temporary file would not do, because the file system may be read-only.
+    """
     with open(os.memfd_create(script.path.name), "wb") as copy:
         copy.write(script.text.encode())
         # Scripts use the descriptors below 10, and so does the prelude.
@@ -217,7 +233,10 @@ def _groups_of(user: int) -> list[int]:
 def _run_bash(
     program: str, variables: Mapping[str, str], descriptors: Sequence[int], user: int | None
 ) -> tuple[str, str]:
-    """Runs a bash program as `user`, or as the caller if that is None. Returns its output and how it ended."""
+    """Runs a bash program as the uid `user`, or as the current user if `user` is None.
+
+    Returns the program's output, and a text that gives the exit status or the reason for failure.
+    """
     groups = None if user is None else _groups_of(user)
     name = "bash" if user is None else f"bash, as the script's owner (uid {user}),"
     bash = shutil.which("bash") or shutil.which("bash", path=os.defpath) or "bash"
@@ -256,7 +275,10 @@ def _run_bash(
 
 
 def _report_failed_lines(evaluation: Evaluation, messages: str, sourced: Mapping[str, Script]) -> None:
-    """Reports each line about which bash or the trap has written a message, also in files that a script sources."""
+    """Adds a problem to `evaluation` for each script line that failed, according to bash's output `messages`.
+
+    This includes lines of the files that a script includes with `source`.
+    """
     by_line: dict[tuple[str, int], list[str]] = {}
     for path, number, message in _DIAGNOSTIC.findall(messages):
         by_line.setdefault((path, int(number)), []).append(message)
@@ -280,6 +302,9 @@ def _report_failed_lines(evaluation: Evaluation, messages: str, sourced: Mapping
 
 
 def _may_restrict(text: str) -> bool:
-    """Returns True if shell code names an access restriction, or takes JVM flags from another file or command."""
+    """Returns True if shell code could set an access restriction.
+
+    That is the case if the code mentions a restricting property, or takes JVM flags from another file or command.
+    """
     code = re.sub(r"(?m)^\s*#.*$", "", text)
     return bool(restrictions_in(code) or _SOURCING.search(code) or _COMPUTED_FLAGS.search(code))

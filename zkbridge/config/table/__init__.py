@@ -1,8 +1,8 @@
 """The declarations of all settings and zoo.cfg keys. Start with `settings`.
 
-- `settings`: every setting that has an effect, declared once with the classes in `setting`.
-- `unused_keys`: the zoo.cfg keys that have no effect, are ignored or are refused, built on `key`.
-- `flags` and `zoo_keys`: lookups by flag and by key, derived from those two tables.
+- `settings` declares every setting that has an effect, using the classes in `setting`.
+- `unused_keys` declares the zoo.cfg keys that have no effect or prevent startup, using the classes in `key`.
+- `flags` and `zoo_keys` index those two tables by flag and by zoo.cfg key.
 
 This package imports nothing else from `config` and does no I/O.
 """

@@ -19,7 +19,7 @@ class Flag:
     name: str
     """The flag without its leading dashes."""
     key: str
-    """The name as a Python identifier."""
+    """The flag's name as a Python identifier, such as `data_dir` for `--data-dir`."""
     variable: str
     metavar: str
     zoo_key: str
@@ -54,8 +54,11 @@ FLAG_BY_KEY: Final = {flag.key: flag for flag in FLAGS}
 FLAG_BY_ZOO_KEY: Final = {flag.zoo_key: flag for flag in FLAGS if flag.zoo_key}
 FLAG_MASKER: Final = Masker({flag.name: flag.is_secret for flag in FLAGS})
 _NOT_FLAGS: Final = ("TEST_", "BUILD_", "IMAGE", "PORT", "SERVICE_")
-"""Prefixes of `ZKBRIDGE_` variables that are not settings. The tests, the build and the compose files use some, and
-Kubernetes sets others for a Service named `zkbridge`."""
+"""Marks the `ZKBRIDGE_` environment variables that are not settings and must cause no "unknown variable" warning.
+
+Each item is the start of the name after `ZKBRIDGE_`. The tests, the build and the compose files use such variables, and
+Kubernetes sets some for a Service named `zkbridge`.
+"""
 
 
 def unknown_variables(environment: Mapping[str, str]) -> list[str]:

@@ -9,15 +9,15 @@ class Outcome(Enum):
 
     WORKS = "works"
     NO_EFFECT = "no effect"
-    """The key tunes something that this server does not have. The server logs the reason."""
+    """The key tunes a part of ZooKeeper that this server does not have. The server logs why the key has no effect."""
     IGNORED = "ignored"
-    """The key requests a missing feature. The server starts and logs a warning."""
+    """The key requests a feature that this server lacks. The server starts and logs a warning."""
     REFUSED = "refused"
-    """The server would be unsafe without the requested feature, so it does not start."""
+    """The key requests a feature that this server lacks and would be unsafe without. The server does not start."""
 
 
 class Kind(Enum):
-    """The syntax of a key's value. Each kind accepts at least the values that ZooKeeper accepts for the key."""
+    """The syntax of a zoo.cfg value. Each syntax accepts at least the values that ZooKeeper accepts."""
 
     TEXT = "text"
     INT = "whole number"
@@ -38,17 +38,20 @@ class Kind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ZooKey:
-    """A known zoo.cfg key. `Setting` documents the boolean attributes."""
+    """The declaration of a zoo.cfg key that this server recognizes.
+
+    The boolean attributes mean the same as those of the class `Setting`, which documents them.
+    """
 
     name: str
     """The key without the prefix `zookeeper.`. A trailing `.N` or `.*` matches any suffix."""
     outcome: Outcome
     text: str
-    """The description of a key that works; for any other key, the reason for its outcome."""
+    """For a supported key, its description. For any other key, the reason why it has no effect or prevents startup."""
     kind: Kind = Kind.TEXT
     choices: tuple[str, ...] = ()
     unless: tuple[str, ...] = ()
-    """The values that a refused or ignored key accepts silently, because they request nothing that is missing."""
+    """The values of an unsupported key that cause no warning or error, as the server already behaves that way."""
     is_secret: bool = False
     is_lenient: bool = False
     restricts: bool = False

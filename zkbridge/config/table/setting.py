@@ -1,4 +1,4 @@
-"""The classes with which `settings` declares a setting, and the link from a dataclass field to its setting."""
+"""The classes for declaring a setting, and `from_setting`, which binds a dataclass field to a setting."""
 
 from collections.abc import Iterable
 from dataclasses import KW_ONLY, dataclass, field, fields
@@ -26,18 +26,24 @@ class Setting(Generic[_Value]):
     kind: Kind = Kind.TEXT
     """The syntax of the key's value."""
     file_default: _Value | None = None
-    """The default of a server that has a zoo.cfg, if it differs from `default`. It is ZooKeeper's default."""
+    """The default that applies if the server is started with a zoo.cfg, which is ZooKeeper's default.
+
+    None means that `default` applies with a zoo.cfg too.
+    """
     default_text: str = ""
-    """The default in words, if the value itself would not explain it."""
+    """A description of the default for `--help` and the docs, for a default whose value is not self-explanatory."""
     file_default_text: str = ""
     overrides: "Setting[Any] | None" = None
-    """For a HOST:PORT flag, the port setting of the zoo.cfg that the flag replaces."""
+    """For a HOST:PORT flag, the zoo.cfg port setting that the flag overrides, such as clientPort for --client-addr."""
     is_secret: bool = False
     """If true, the value is masked in all output."""
     is_lenient: bool = False
-    """If true, a value of the wrong kind in a zoo.cfg causes a warning instead of an error, and the default applies."""
+    """If true, a malformed value in a zoo.cfg causes a warning instead of an error, and the default applies."""
     restricts: bool = False
-    """If true, the key can restrict access. The server then enforces it or refuses to start, whatever its source."""
+    """If true, the setting can restrict client access. The server must enforce such a setting or refuse to start.
+
+    This holds whether the setting comes from a zoo.cfg, a JVM flag or a container image's variable.
+    """
     grants: bool = False
     """If true, the key can lift an access restriction."""
     is_bare: bool = False
@@ -91,7 +97,7 @@ class Number(Setting[int]):
     least: int = 0
     most: int = INT32_MAX
     is_clamped: bool = False
-    """If true, a smaller value in a zoo.cfg counts as `least`, because ZooKeeper starts with such a value."""
+    """If true, a zoo.cfg value below the minimum `least` is raised to `least`, as ZooKeeper accepts such values."""
 
 
 @dataclass(frozen=True)
@@ -102,7 +108,7 @@ class Section:
 
 
 def by_section(declarations: Iterable[object]) -> dict[str, list[Setting[Any]]]:
-    """Groups the settings among a module's values by the title of the preceding `Section`."""
+    """Groups a sequence of declarations: maps the title of each `Section` to the `Setting` objects that follow it."""
     sections: dict[str, list[Setting[Any]]] = {}
     current: list[Setting[Any]] = []
     for declared in declarations:
@@ -114,7 +120,10 @@ def by_section(declarations: Iterable[object]) -> dict[str, list[Setting[Any]]]:
 
 
 def from_setting(setting: Setting[_Value]) -> _Value:
-    """Declares a dataclass field that has the setting's default and that `Sources.field_values` fills."""
+    """Declares a dataclass field that receives the configured value of `setting`, and has the setting's default.
+
+    `Sources.field_values` reads the values of such fields.
+    """
     return field(default=setting.default, repr=not setting.is_secret, metadata={"setting": setting})
 
 

@@ -416,5 +416,5 @@ DB_AUTOCREATE = Switch(
 # fmt: on
 
 SECTIONS: Final = by_section(list(globals().values()))
-"""All settings above, by the title of their section."""
+"""All settings of this module, grouped by the heading under which `--help` and docs/settings.md list them."""
 SETTINGS: Final = tuple(setting for section in SECTIONS.values() for setting in section)

@@ -1,9 +1,9 @@
-"""Lists the zoo.cfg keys that are not settings here: they have no effect, are ignored with a warning, or are refused.
+"""Lists the zoo.cfg keys that this server does not implement. Each is logged, causes a warning or prevents startup.
 
-A key is refused only if an operator could rely on the protection that it promises. A line that a released version
-accepted stays accepted, even if ZooKeeper rejects it. CHANGELOG.md lists the exceptions.
+A key prevents startup only if an operator could rely on the protection that the key promises. A line that a released
+version of zkbridge accepted stays accepted, even if ZooKeeper rejects the line. CHANGELOG.md lists the exceptions.
 
-Sources: the same as those of `settings`.
+The sources are the ZooKeeper documents and classes that the module `settings` cites.
 """
 
 from collections.abc import Iterator

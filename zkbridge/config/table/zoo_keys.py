@@ -11,7 +11,7 @@ from zkbridge.config.table.unused_keys import UNUSED_KEYS
 
 
 def key_of(setting: Setting[Any]) -> ZooKey:
-    """Derives the zoo.cfg form of a setting that has a key."""
+    """Builds the description of a setting's zoo.cfg key. The setting must have such a key."""
     return ZooKey(
         setting.key,
         Outcome.WORKS,
@@ -35,7 +35,7 @@ _PATTERNS: Final = tuple(
 
 
 def find_key(name: str) -> ZooKey | None:
-    """Looks up a key by its name without the prefix `zookeeper.`. Returns None if ZooKeeper does not know it either."""
+    """Looks up a zoo.cfg key by its name without the prefix `zookeeper.`. Returns None for an unknown key."""
     found = _BY_NAME.get(name)
     if found is not None:
         return found
@@ -50,6 +50,9 @@ def find_key(name: str) -> ZooKey | None:
 
 
 def restrictions_in(text: str) -> list[str]:
-    """Returns the access-restricting keys that a text mentions as system properties, even in malformed JVM flags."""
+    """Returns the names of the access-restricting system properties that occur in `text`.
+
+    The text may be shell code or JVM flags, and need not be well-formed.
+    """
     names = re.findall(r"(?:-D(?!zookeeper\.)|zookeeper\.|(?=java\.security\.))(\w[\w.]{0,100})(?![\w./-])", text)
     return [name for name in dict.fromkeys(names) if (key := find_key(name)) is not None and key.restricts]
