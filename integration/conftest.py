@@ -24,7 +24,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure() -> None:
-    """Restores SIGINT, which a shell's background job ignores. Programs that tests interrupt would inherit that."""
+    """Restores the default handling of SIGINT.
+
+    A shell's background job ignores SIGINT. Child processes would inherit that, and tests could not interrupt them.
+    """
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
 

@@ -1,10 +1,11 @@
 """Named byte sequences that no correct client sends, grouped by what is wrong with them.
 
-A case is the input of one connection, sent either after a handshake or in its stead. The sender pauses between a case's
-pieces, and the server must neither reply nor close during a pause.
+A case is the input of one connection, sent either after a handshake or instead of one. The sender pauses between a
+case's pieces, and the server must neither reply nor close during a pause.
 
-Two flags allow for races in ZooKeeper. `is_closed_late`: it closes some time after it refuses an opcode.
-`may_lose_answers`: it may drop the replies to valid requests when bad bytes after them close the connection.
+Two flags allow for races in ZooKeeper. `is_closed_late` means that ZooKeeper closes the connection only some time after
+it refuses an opcode. `may_lose_answers` means that ZooKeeper may drop the replies to valid requests when later bad
+bytes make it close the connection.
 """
 
 from __future__ import annotations
@@ -75,7 +76,7 @@ BAD_PATHS: dict[str, bytes | None] = {
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """The bytes that one connection sends, and how to read the server's reaction."""
+    """The bytes that one connection sends, with flags for the races that are tolerated in the server's reaction."""
 
     name: str
     pieces: tuple[bytes, ...]
@@ -86,7 +87,7 @@ class Case:
 
 
 def rest_of(opcode: int) -> bytes:
-    """Returns valid request fields to follow the path, for this opcode."""
+    """Returns valid values for the fields that follow the path in a request with this opcode."""
     match opcode:
         case wire.CREATE | wire.CREATE2:
             return buffer(b"") + ANYONE + i32(0)

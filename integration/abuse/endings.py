@@ -46,7 +46,10 @@ def differs(case: Case, expected: list[str], found: list[str]) -> bool:
 
 
 def play(port: int, case: Case) -> list[str]:
-    """Sends a case on a new connection, and describes the replies until a close or the reply to `SENTINEL`."""
+    """Sends a case of bad input on a new connection, and returns a description of each reply.
+
+    Reading ends when the server closes the connection or answers the final request, `SENTINEL`.
+    """
     seen: list[str] = []
     with RawConnection(port) as connection:
         if case.with_session:

@@ -58,7 +58,7 @@ def creates(paths: Sequence[bytes], flags: int = 0) -> list[bytes]:
 
 
 def fill(port: int, count: int) -> None:
-    """Creates `PARENT` with `count` children. The other functions expect it."""
+    """Creates the znode `PARENT` with `count` children, which the workloads of this module need."""
     with session(port) as connection:
         call_all(connection, [create(1, PARENT)])
         for frame in creates([b"%s/%d" % (PARENT, number) for number in range(count)]):
@@ -90,7 +90,7 @@ def list_changing_children(port: int, count: int) -> None:
 
 
 def create_quota_statistics(port: int, count: int) -> None:
-    """One multi creates and deletes the statistics of a quota on `PARENT` 500 times."""
+    """Sends one multi that creates and deletes the `zookeeper_stats` znode of a quota on `PARENT` 500 times."""
     folder = b"/zookeeper/quota" + PARENT
     stats = wire.buffer(folder + b"/zookeeper_stats")
     pair = wire.multi_header(wire.CREATE, False, -1) + stats + wire.buffer(b"") + ANYONE + wire.i32(0)
@@ -126,7 +126,10 @@ def set_watches(connection: RawConnection, first: int, count: int) -> None:
 
 
 def watch_list_and_close(port: int, count: int) -> None:
-    """Sets five times `count` watches, lists them, and sets one more, which passes our limit at a million."""
+    """Sets `5 * count` watches, lists them with `wchc`, and sets one more watch.
+
+    zkbridge may close the connection for that last watch if the connection already has a million.
+    """
     with session(port) as connection:
         set_watches(connection, 0, 5 * count)
         ask_four_letters(port, "wchc")

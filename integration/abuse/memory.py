@@ -39,7 +39,7 @@ class PeakMemory:
 
     @property
     def kept_mib(self) -> float:
-        """The current growth of resident memory."""
+        """The server's current resident memory minus its resident memory at the start of the block."""
         return resident_mib(self.server) - self.before_mib
 
     def wait_returned(self, kept_max_mib: float) -> None:

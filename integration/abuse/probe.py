@@ -29,7 +29,7 @@ PROBE_PATH = b"/zookeeper"
 PAUSE_S = 0.003
 START_TIMEOUT_S = 60.0
 STALL_TIMEOUT_S = 30.0
-"""The probe reports an error if a reply takes this long. It is generous, because the abuse loads the machine."""
+"""The probe client reports an error if a reply takes this long. The limit allows for a heavily loaded machine."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +82,7 @@ def measure(port: int) -> Report:
 
 @contextmanager
 def probing(port: int) -> Iterator[list[Report]]:
-    """Runs the probe during a `with` block. The yielded list receives its report when the block ends."""
+    """Runs a well-behaved client during a `with` block. The client's report is added to the yielded list at the end."""
     reports: list[Report] = []
     process = subprocess.Popen(
         [sys.executable, "-m", "integration.abuse.probe", str(port)],
@@ -105,7 +105,10 @@ def probing(port: int) -> Iterator[list[Report]]:
 
 @contextmanager
 def watch_over(server: ZooKeeperServer) -> Iterator[None]:
-    """Checks that the probe is served without errors or timeouts during the block, and the server's health after."""
+    """Runs a well-behaved client during the block, and fails if that client gets an error or a timeout.
+
+    Checks the server's health after the block.
+    """
     with probing(server.port) as reports:
         yield
     (report,) = reports

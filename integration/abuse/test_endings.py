@@ -24,7 +24,7 @@ KNOWN_DIFFERENCES = {
 def test_bad_input_gets_the_same_reaction_as_on_zookeeper(
     family: str, oracle: RealZooKeeper, abused: ZooKeeperServer
 ) -> None:
-    """Compares replies, error codes and closes case by case, while the probe checks that other clients are served."""
+    """Compares replies, error codes and disconnects for each input. A well-behaved client must be served meanwhile."""
     cases = [case for case in FAMILIES[family] if case.name not in KNOWN_DIFFERENCES]
 
     def play_all(port: int) -> list[list[str]]:
@@ -54,7 +54,7 @@ def test_a_connection_that_stalls_within_a_frame_is_closed_when_its_session_expi
 
 
 def test_a_connection_that_stalls_within_its_connect_request_is_closed(abused: ZooKeeperServer) -> None:
-    """It has no session, so the timeout for sessionless connections applies."""
+    """The connection has no session yet, so the timeout for sessionless connections applies."""
     with watch_over(abused), RawConnection(abused.port) as connection:
         connection.send_bytes(b"\x00\x00\x00\x2d\x00\x00")
         assert connection.is_open(1.0)
@@ -72,7 +72,7 @@ def test_a_connection_that_stalls_within_its_connect_request_is_closed(abused: Z
 def test_a_client_that_keeps_sending_after_a_refusal_can_still_read_the_refusal(
     abused: ZooKeeperServer, refused: bytes
 ) -> None:
-    """A TCP reset would make the Java client lose the unread reply and reconnect."""
+    """If the server reset the TCP connection, the Java client would lose the unread error reply and reconnect."""
     with RawConnection(abused.port) as connection:
         connection.open_session()
         connection.socket.sendall(refused)

@@ -50,7 +50,7 @@ def count_pairs(channel):
 
 
 def fill(channel):
-    """Writes 5 MB of values."""
+    """Writes keys whose values total 5 MB."""
     for number in range(PAIR_COUNT):
         call(channel, PUT, pb.PutRequest(key=b"k%02d" % number, value=bytes(100_000)))
 
@@ -130,7 +130,7 @@ def test_clients_that_do_not_read_hold_bounded_memory_and_are_disconnected(serve
 
 @pytest.mark.parametrize("start_revision", [0, 2])
 def test_watchers_that_do_not_read_hold_bounded_memory(server, start_revision):
-    """Each of 400 watchers is due 5 MB, from the history or as the previous values of one revision."""
+    """The server owes each of 400 watchers 5 MB: either past events, or the previous values of one large delete."""
     create = pb.WatchCreateRequest(key=b"k", range_end=b"l", prev_kv=True, start_revision=start_revision)
     request = pb.WatchRequest(create_request=create)
     with ExitStack() as stack, server.channel() as channel:

@@ -71,7 +71,10 @@ def frames(rng: random.Random) -> list[bytes]:
 
 
 def test_no_frame_brings_the_server_down_or_leaves_a_connection_hanging(abused: ZooKeeperServer) -> None:
-    """After its frames, each connection must be closed or answer a valid request. Other clients are unaffected."""
+    """After the mutated frames, the server must either close the connection or answer a valid request on it.
+
+    Other clients must not be affected.
+    """
     rng = random.Random(SEED)
     closed = served = 0
     with watch_over(abused), PeakMemory(abused) as memory:

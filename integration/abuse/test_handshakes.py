@@ -20,7 +20,7 @@ HANDSHAKES_MAX: Final = 300
 STALLED_COUNT: Final = 600
 GROWTH_MAX_MIB: Final = 100
 HALF_A_HELLO: Final = bytes.fromhex("160301020001000200")
-"""The first nine bytes of a TLS record that announces 512."""
+"""The first nine bytes of a TLS record whose header announces 512 bytes."""
 TIMEOUT_S: Final = 60
 
 
@@ -50,7 +50,7 @@ class SecureBridge(Bridge):
 
 @pytest.fixture(scope="module")
 def bridge(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SecureBridge]:
-    """Only zkbridge is tested, because ZooKeeper has no such limits by default."""
+    """A zkbridge server with limits on TLS handshakes. ZooKeeper is not tested, since it has no such default limits."""
     with SecureBridge(tmp_path_factory.mktemp("handshakes")) as started:
         yield started
 

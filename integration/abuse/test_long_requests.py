@@ -1,6 +1,7 @@
-"""Long requests on real processes: they complete under a cap on memory, and an ensemble keeps its leader.
+"""Tests that expensive requests complete under a memory limit, and do not cost an ensemble its leader.
 
-tests/simulation/bridge/test_long_work.py shows the slicing itself, and integration/bench/stalls.py measures the waits.
+tests/simulation/bridge/test_long_work.py checks that the server splits such work into short steps.
+integration/bench/stalls.py measures how long other clients wait.
 """
 
 import psutil

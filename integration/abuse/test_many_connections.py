@@ -50,7 +50,7 @@ def open_connections(port: int, count: int, first_bytes: bytes = b"") -> Iterato
             if first_bytes:
                 connection.sendall(first_bytes)
             if number % ACCEPT_PAUSE_EVERY == 0:
-                time.sleep(0.01)  # the backlog is short, and a lost SYN costs a second
+                time.sleep(0.01)  # The listen backlog is short, and a lost SYN costs a second.
         yield connections
     finally:
         for connection in connections:
@@ -138,7 +138,10 @@ class DescriptorLimit:
 
 
 def test_beyond_its_descriptors_the_server_refuses_and_recovers(tmp_path: Path) -> None:
-    """With twice as many connections as descriptors, existing clients are served. New ones connect afterwards."""
+    """Opens twice as many connections as the server has file descriptors.
+
+    Existing clients must still be served, and new clients must be able to connect afterwards.
+    """
     server = target_class()(tmp_path / "server", SETTINGS)
     DescriptorLimit.apply(server)
     with server, RawConnection(server.port) as inside, watch_over(server):

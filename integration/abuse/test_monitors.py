@@ -38,7 +38,7 @@ def watched(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Monitored]:
 
 
 def test_a_listing_of_all_watches_is_complete_and_does_not_block_clients(watched: Monitored) -> None:
-    """Three listings run at once, and a client's pings are answered between their slices."""
+    """Three listings run at once, and the server must answer a client's pings while it builds them."""
     answers: list[int] = []
 
     def ask_for_all() -> None:

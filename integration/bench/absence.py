@@ -36,7 +36,7 @@ from integration.peers.quorum import OurMember, Quorum, QuorumMember
 
 FACTOR_MAX: Final = 2.0
 WINDOW: Final = 20
-"""The number of writes in flight while the member is down. It yields many small log entries, as many clients would."""
+"""The number of writes in flight while the member is down. This value yields many small log entries, like real load."""
 CATCH_UP_TIMEOUT_S: Final = 90.0
 POLL_S: Final = 0.02
 SNAPSHOT_LINE: Final = "applied snapshot"
@@ -49,7 +49,7 @@ HEAD: Final = (
 
 @dataclass(frozen=True)
 class Round:
-    """The steady clients' latencies before and during one catch-up. `took_s` is None if the catch-up timed out."""
+    """The clients' latencies before and while a restarted member catches up. `took_s` is None if that timed out."""
 
     before_ms: list[float]
     during_ms: list[float]
@@ -90,7 +90,7 @@ def restart_and_catch_up(absent: QuorumMember, leader: QuorumMember) -> float | 
 
 
 async def measure(absent: QuorumMember, others: Sequence[QuorumMember], options: argparse.Namespace) -> Round:
-    """Records the steady clients' latencies before and during the catch-up.
+    """Restarts the member `absent`, and records the clients' latencies before and while that member catches up.
 
     Blocking work runs in a thread, because a busy event loop would inflate the measured latencies.
     """

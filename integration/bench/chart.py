@@ -44,6 +44,6 @@ def draw_ratios(ratios: Mapping[str, float], title: str, path: Path) -> None:
     axes.set_title(title, loc="left")
     axes.invert_yaxis()
     axes.spines[["top", "right"]].set_visible(False)
-    # Text stays text, and equal ratios give an equal file, so that a diff of the chart is readable.
+    # The SVG keeps labels as text and is reproducible, so that a diff of the chart is readable.
     with rc_context({"svg.fonttype": "none", "svg.hashsalt": "zkbridge"}):
         figure.savefig(path, metadata={"Date": None})

@@ -43,8 +43,9 @@ _TOTAL = re.compile(rf"Total:\s+{_NUMBER}")
 _AVERAGE = re.compile(rf"Average:\s+{_NUMBER}")
 _P99 = re.compile(rf"99% in {_NUMBER}")
 WATCH_EVENTS: Final = "Watch events summary:"
-"""The heading of the events' summary, which follows that of the puts. An event's latency counts from its put's
-response.
+"""The heading under which etcd's benchmark tool prints the statistics of watch events, after those of the puts.
+
+The tool measures an event's latency from the response to the put that caused the event.
 """
 
 
@@ -72,9 +73,9 @@ FOLLOWERS_LINEARIZABLE = replace(
     LINEARIZABLE, name="range on followers, linearizable", ratio_min=1.0, is_on_followers=True
 )
 LINEARIZABLE_TARGETS = ((LINEARIZABLE, SERIALIZABLE, 0.9), (FOLLOWERS_LINEARIZABLE, FOLLOWERS_SERIALIZABLE, 0.75))
-"""Each linearizable scenario, its serializable counterpart, and the fraction of that rate which it must reach.
+"""Triples of a linearizable read scenario, its serializable counterpart, and the minimum ratio of their rates.
 
-The first pair applies to a single member. The second applies to followers, which need a read index from the leader.
+The first triple applies to a single member. The second applies to followers, which need a read index from the leader.
 """
 GROUPS = (
     (Scenario("put", ("put", *VALUES, f"--key-space-size={KEYS}"), 1.0, 1.0),),

@@ -1,9 +1,9 @@
 """Measures zkbridge on an external etcd, and compares it with ZooKeeper and with etcd's own put rate.
 
 zkbridge and etcd's benchmark tool use the same etcd, and all three are measured in alternating rounds. The table shows
-the medians and zkbridge's ratios to the other two. The last line compares two bridges with one, when 50 clients per
-bridge create sequential znodes under one parent. `--nodes` also loads that many 100-byte znodes and measures how long a
-restart takes.
+the medians and zkbridge's ratios to the other two. The last line compares two zkbridge servers with one, when 50
+clients per server create sequential znodes under one parent. `--nodes` also loads that many 100-byte znodes and
+measures how long a restart takes.
 """
 
 from __future__ import annotations
@@ -37,10 +37,13 @@ SCENARIOS = (
 )
 TWO_BRIDGES = Scenario("seq under one parent: two bridges divided by one", "seq", 100, 20, 0.5)
 QUOTA = "--quota-backend-bytes=8589934592"
-"""A million znodes and their history exceed etcd's default quota."""
+"""Raises etcd's storage quota, because a million znodes and their history exceed the default."""
 
 INTERLEAVED_PARENTS = 64
-"""`--nodes` interleaves this many parents, because creates under one parent each wait for a round trip to etcd."""
+"""The number of parents over which `--nodes` spreads consecutive creates.
+
+Under a single parent, each create would wait for the previous create's round trip to etcd.
+"""
 
 
 @contextmanager
@@ -55,7 +58,7 @@ def running_etcd(folder: Path, members: int, *flags: str) -> Iterator[list[EtcdS
 
 
 def measure_two(load: Path, folder: Path, bridge: ExternalBridge, seconds: float) -> float:
-    """Starts a second bridge on the same etcd, and returns the combined rate of both bridges."""
+    """Starts a second zkbridge server on the same etcd, and returns the combined request rate of both servers."""
     with ExternalBridge(folder, etcd=bridge.etcd) as second:
         return measure(load, TWO_BRIDGES, {OURS: f"{bridge.address},{second.address}"}, 1, seconds).rate(OURS)
 

@@ -20,7 +20,9 @@ from integration.peers import golang
 
 SERVERS: Final = ("ours", "grpcio")
 LOADS: Final = {"plain": ((), 4), "with deadlines": (("-deadline",), 2)}
-"""echoload's options and the target ratio of each load. Deadlines make all header blocks differ, which defeats caching.
+"""For each load, the options of the load generator (echoload) and the target ratio of our server to grpcio's.
+
+Deadlines make the headers of every call differ, so the server cannot cache them.
 """
 WARM_UP_S: Final = 1.0
 _RESULT: Final = re.compile(r"calls=(\d+) per_second=(\d+) p50_us=(\d+) p99_us=(\d+)")

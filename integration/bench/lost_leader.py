@@ -36,7 +36,7 @@ from zkbridge.jute.records import CreateRequest, SetDataRequest, SetDataResponse
 PAUSE_S: Final = 0.01
 """The pause between a client's bursts. It keeps the servers busy without building a queue."""
 REFUSED_EVERY: Final = 4
-"""Every write at this interval expects a wrong data version, so the server must refuse it."""
+"""One write in this many carries a wrong expected version, so the server must refuse that write."""
 SETTLE_S: Final = 1.0
 """The load runs for this long before the leader fails, and again after all clients have resumed."""
 WAIT_TIMEOUT_S: Final = 60.0
@@ -49,7 +49,10 @@ TARGETS_MS: Final[Mapping[str, Callable[[int], tuple[float, float]]]] = {
     "cut": lambda election_ms: (1.5 * election_ms, 3.0 * election_ms),
     "term": lambda election_ms: (100.0, 3.0 * election_ms),
 }
-"""For each kind of failure, maps the election timeout to the target gaps of the median round and the worst round."""
+"""For each kind of failure, a function from the election timeout to the longest acceptable pause in writes.
+
+The function returns two limits: one for the median round and one for the worst round.
+"""
 
 
 class Gaps:
@@ -60,7 +63,7 @@ class Gaps:
         self._last_s = 0.0
 
     def reset(self) -> None:
-        """Forgets the completed gaps. The gap in progress still counts."""
+        """Resets the longest time between writes. The time since the last acknowledged write still counts."""
         self.longest_s = 0.0
 
     def acknowledged(self) -> None:
@@ -101,7 +104,7 @@ class PipeliningClient(SessionClient):
         self._is_stopping = False
 
     def start(self) -> None:
-        """Creates the znode. The reply starts the first burst."""
+        """Creates this client's znode. The client sends its first burst of writes when the reply arrives."""
         self._request(opcodes.CREATE, CreateRequest(self._path, DATA, OPEN, EPHEMERAL).encode(), 0, NO_VERSION)
 
     def stop(self) -> None:
@@ -256,7 +259,7 @@ async def measure(quorum: Quorum, options: argparse.Namespace) -> list[Round]:
 
 
 def report(rounds: Sequence[Round], options: argparse.Namespace) -> bool:
-    """Prints the results. Returns True if the gaps meet their targets and nothing was lost or wrong."""
+    """Prints the results. Returns True if the pauses in writes meet their targets and nothing was lost or wrong."""
     election_ms = options.election_timeout
     gaps_ms = [one.gap_ms for one in rounds]
     rows = [("median", statistics.median(gaps_ms)), ("worst", max(gaps_ms))]

@@ -1,9 +1,9 @@
 """Measures how many puts per second a single member commits and applies, with a real WAL and real syncs.
 
-python -m integration.bench.member_throughput DATA_DIR [--seconds 5] [--in-flight 1000] [--value-bytes 256]
-    [--known] [--profile]
+    python -m integration.bench.member_throughput DATA_DIR [--seconds 5] [--in-flight 1000] [--value-bytes 256]
+        [--known] [--profile]
 
-`--known` submits the puts as zkbridge does: the caller knows their changes, so the member builds no events.
+`--known` submits the puts as zkbridge does: the caller already knows which keys change, so the member builds no events.
 """
 
 import argparse
@@ -38,7 +38,7 @@ class Load:
 
 @final
 class PutProposal(Proposal):
-    """Submits the next put whenever one is applied. It has no state per put, so all puts share one instance."""
+    """Counts each applied put and submits the next put. All puts share one instance, which keeps no per-put state."""
 
     def __init__(self, load: Load) -> None:
         self.load = load

@@ -6,11 +6,11 @@ import argparse
 from collections.abc import Callable
 
 ROUND_S_MIN = 2.0
-"""A shorter round can miss a server's periodic work, such as checkpoints and garbage collections."""
+"""The minimum length of a round. A shorter one can miss a server's checkpoints and garbage collections."""
 
 LEVEL_ROUNDS = 3
 RISE_MAX = 1.05
-"""A rate is level when none of the last `LEVEL_ROUNDS` rounds beats the best earlier round by more than this factor."""
+"""Warm-up ends when none of the last `LEVEL_ROUNDS` rates exceeds the best earlier rate by more than this factor."""
 
 WARM_UP_ROUNDS_MAX = 40
 

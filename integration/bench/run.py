@@ -101,7 +101,7 @@ class Row:
         return earlier.round_ratio(self.rates[OURS], self.rates[EARLIER])
 
     def with_rounds(self, other: Row) -> Row:
-        """Returns a row that pools the rounds of this row and `other`."""
+        """Returns a row with the measurements of both this row and `other`."""
         rates = {target: own + other.rates[target] for target, own in self.rates.items()}
         return Row(self.scenario, rates, {target: own + other.p99s[target] for target, own in self.p99s.items()})
 
@@ -140,7 +140,7 @@ def measure(
 
 
 def warm_up(binary: Path, scenario: Scenario, address: str) -> None:
-    """Runs the scenario on ZooKeeper until the JVM has compiled it, which shows as a level rate."""
+    """Runs the scenario on ZooKeeper until the rate stops rising, which shows that the JVM has compiled the code."""
     rates = rounds.run_until_level(
         lambda: measure(binary, scenario, {THEIRS: address}, 1, rounds.ROUND_S_MIN, lead_s=0.0).rate(THEIRS)
     )

@@ -22,12 +22,14 @@ from integration.peers.build import build_name
 from integration.peers.quorum import OurMember, Quorum, RealMember
 
 CLEANUP_S = 2.0
-"""The other client continues for this long after the last reply, because a server cleans up after closed connections.
-"""
+"""How long latency is still measured after the last expensive request, to include the server's cleanup work."""
 
 
 def measure(quorum: Quorum, load: str, options: argparse.Namespace) -> tuple[str, bool]:
-    """Runs one load. Returns the table cells, and True if the leader stayed and the other client saw no error."""
+    """Runs one expensive workload while a second client measures latency.
+
+    Returns the table cells, and True if the leader did not change and the second client saw no error.
+    """
     leader = quorum.leader()
     with probing(leader.port) as reports:
         started_s = time.monotonic()

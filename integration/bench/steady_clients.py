@@ -146,7 +146,7 @@ class SteadyClient(SessionClient):
 
 
 class SteadyClients:
-    """A group of steady clients, spread over several servers."""
+    """A group of `SteadyClient` instances, spread over several servers."""
 
     def __init__(self, count: int) -> None:
         self.clients: Final = [SteadyClient(f"/steady-{number}") for number in range(count)]

@@ -52,7 +52,7 @@ async def keep_alive(clients: Sequence[SessionClient]) -> None:
 async def reconnect_clients(count: int, dying: Address, others: Sequence[Address], pipe: Connection) -> None:
     """Opens `count` sessions on the member that will be killed, and later moves them all to the other members.
 
-    It reports the end of each phase on `pipe`, and waits for a message there before it moves the sessions.
+    Reports the end of each phase on `pipe`. Waits for a message on `pipe` before it moves the sessions.
     """
     clients = [SessionClient() for _ in range(count)]
     async with asyncio.TaskGroup() as group:
@@ -67,12 +67,15 @@ async def reconnect_clients(count: int, dying: Address, others: Sequence[Address
 
 
 def run_reconnecting_clients(count: int, dying: Address, others: Sequence[Address], pipe: Connection) -> None:
-    """Runs the reconnecting clients in a separate process, so that they do not delay the steady clients' event loop."""
+    """Runs `reconnect_clients` as a separate process, so that it does not delay the clients that measure latency."""
     uvloop.run(reconnect_clients(count, dying, others, pipe))
 
 
 async def measure(quorum: Quorum, options: argparse.Namespace) -> int:
-    """Kills a follower and prints the steady clients' latencies. Returns the number of connections that they lost."""
+    """Kills a follower, and prints the latencies of the other members' clients.
+
+    Returns the number of connections that those clients lost.
+    """
     dying: QuorumMember = quorum.with_mode("follower")
     others: list[Address] = [("127.0.0.1", member.port) for member in quorum.members if member is not dying]
     steady = SteadyClients(options.steady)

@@ -16,7 +16,7 @@ from integration.peers.client_suites.suite_servers import is_full_run, suite_ser
 
 TIMEOUT_S = 900
 SHORT = {"Zookeeper_multi": 13}
-"""The test classes of the short run, with the number of tests in each."""
+"""The test classes that run without ZKBRIDGE_WHOLE_SUITES=1, with the number of tests in each."""
 OTHERS = {"Zookeeper_simpleSystem": 25, "Zookeeper_clientretry": 1, "Zookeeper_readOnly": 1}
 
 

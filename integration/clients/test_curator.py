@@ -1,7 +1,7 @@
 """Runs Curator's own tests on an ensemble of three.
 
-Each test starts on a different member, and moves to the next when it restarts its server.
-ZKBRIDGE_WHOLE_SUITES=1 adds OTHERS. LEFT_OUT lists the excluded tests with their reasons.
+Each test connects to a different member. When a test restarts its server, the test is moved to the next member.
+ZKBRIDGE_WHOLE_SUITES=1 adds the classes in OTHERS. LEFT_OUT lists the excluded tests with their reasons.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ SHORT = (
     "framework.recipes.barriers.TestDistributedBarrier",
     "framework.recipes.barriers.TestDistributedDoubleBarrier",
 )
-"""The test classes of the short run."""
+"""The test classes that run without ZKBRIDGE_WHOLE_SUITES=1."""
 OTHERS = (
     "TestRetryLoop",
     "TestSessionFailRetryLoop",

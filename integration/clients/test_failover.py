@@ -1,4 +1,4 @@
-"""kazoo's recipes keep their guarantees while the leader of three members is killed."""
+"""Tests that kazoo's recipes keep their guarantees when the leader of a three-server ensemble is killed."""
 
 from __future__ import annotations
 

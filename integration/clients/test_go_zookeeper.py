@@ -1,7 +1,6 @@
-"""Runs go-zookeeper's own test suite. Its clusters consist of zkbridge servers, and an ensemble of three replaces each
-of its single servers.
+"""Runs go-zookeeper's own test suite against zkbridge servers.
 
-ZKBRIDGE_WHOLE_SUITES=1 adds the tests in LONG.
+A test that asks for a single server gets an ensemble of three. ZKBRIDGE_WHOLE_SUITES=1 adds the tests in LONG.
 """
 
 from __future__ import annotations
@@ -26,9 +25,9 @@ LONG = {
     "TestIntegration_RecurringReAuthHang": "the same",
     "TestIntegration_Reconfig": "may remove its own server and keep using it, but a removed zkbridge server exits",
 }
-"""The tests that the short run skips, with the reason for each."""
+"""The tests that run only with ZKBRIDGE_WHOLE_SUITES=1, with the reason for each."""
 REMOVED_SERVER_ENDED = "zk_test.go:448: failed to reconfig cluster zk: connection closed"
-"""The failure of TestIntegration_Reconfig when its client has randomly picked the server that it removes."""
+"""The message with which TestIntegration_Reconfig fails if its client happens to use the server being removed."""
 TESTS_MIN = 30
 TIMEOUT_S = 1200
 

@@ -193,7 +193,7 @@ def test_queues_keep_their_entries_and_their_order(zookeeper: ZooKeeperServer, c
 
 
 def test_a_counter_loses_no_concurrent_increment(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """Four clients increment it by compare-and-set on the version, and the value survives a restart."""
+    """Four clients increment the counter by compare-and-set on the version, and the value survives a restart."""
     clients = [connect() for _ in range(4)]
 
     def count(client: Client) -> None:
@@ -250,7 +250,7 @@ def test_a_party_knows_its_members(zookeeper: ZooKeeperServer, connect: Open) ->
 
 
 def test_a_set_is_partitioned_among_the_current_members(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """Each element has one owner, also after a restart and after another client joins."""
+    """Each element of the set belongs to exactly one client, also after a restart and after another client joins."""
     clients = [connect(), connect()]
     pieces = tuple(range(6))
 

@@ -118,7 +118,10 @@ def test_a_server_answers_the_reconfig_that_removes_it_before_it_ends(mode: str,
 
 
 def test_a_follower_closes_a_session_even_if_the_client_disconnects_without_waiting(tmp_path: Path) -> None:
-    """ZooKeeper's C client behaves this way. The close is still queued after a sync when the connection ends."""
+    """ZooKeeper's C client does not wait for the reply to closeSession.
+
+    In this test the closeSession is still queued behind a sync when the connection ends.
+    """
     with Quorum(OurMember, tmp_path, settings={"maxSessionTimeout": "600000"}) as quorum:
         port = quorum.with_mode("follower").port
         watcher, leaving = RawClient(port), RawClient(port)
@@ -133,7 +136,7 @@ def test_a_follower_closes_a_session_even_if_the_client_disconnects_without_wait
 
 
 def test_force_new_cluster_recovers_one_survivor_and_another_server_rejoins(tmp_path: Path) -> None:
-    """The flag is used for one start only. After that the original files and reconfig suffice."""
+    """`--force-new-cluster` is needed for one start only. The original configuration and a reconfig then suffice."""
     with Quorum(OurMember, tmp_path, settings={**SETTINGS, "skipACL": "yes"}) as quorum:
         client = KazooClient(quorum.addresses)
         client.start(timeout=60)
@@ -159,7 +162,7 @@ def test_force_new_cluster_recovers_one_survivor_and_another_server_rejoins(tmp_
 
 
 def test_a_standalone_server_grows_to_three_members_and_shrinks_again(tmp_path: Path) -> None:
-    """Data and session survive. The client notices only the one restart that opens the peer port."""
+    """The data and the session survive. Only the restart that opens the peer port disconnects the client."""
     peer_urls = [f"http://127.0.0.1:{free_port()}" for _ in range(3)]
     first, *joining = servers = [Bridge(tmp_path / f"s{number}") for number in range(3)]
     etcd = f"127.0.0.1:{free_port()}"
@@ -208,9 +211,9 @@ def lines_without(quorum: Quorum, server_id: int) -> list[str]:
 
 
 def ask_members(address: str, ask: Callable[[Members], Awaitable[Answer]]) -> Answer:
-    """Runs a membership call on an etcd port, and retries while it is refused.
+    """Runs a membership call on an etcd port, and retries while the cluster refuses the call.
 
-    For a few seconds after a change, the members have not been connected long enough for the next change.
+    The cluster refuses a membership change until its members have been connected for a few seconds.
     """
 
     async def until_answered() -> Answer:

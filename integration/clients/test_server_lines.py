@@ -1,4 +1,4 @@
-"""Checks changes to `server.N` lines and data directories that operators make and that ZooKeeper allows."""
+"""Tests that zkbridge accepts the edits to `server.N` lines and data directories that ZooKeeper allows."""
 
 from __future__ import annotations
 

@@ -101,6 +101,6 @@ def test_a_burst_of_sessions_is_logged_as_a_summary(tmp_path: Path) -> None:
     assert sums and all(event["lines_max"] == 10 for event in sums)
     for kind in ("opened", "closed"):
         lines = [event for event in events if event["event"] == f"session_{kind}"]
-        # A second with at most ten sessions logs each of them. A busier second logs ten and a summary.
+        # The server logs up to ten sessions per second individually, and any further ones in a summary.
         assert 10 <= len(lines) < count
         assert sum(event.get(kind, 0) for event in sums) + len(lines) >= count

@@ -1,7 +1,7 @@
 """Runs the tests of ZooKeeper's own Java client on an ensemble of three.
 
-Each test starts on a different member, and moves to the next when it restarts its server.
-ZKBRIDGE_WHOLE_SUITES=1 adds OTHERS and ISOLATED. LEFT_OUT lists the excluded tests with their reasons.
+Each test connects to a different member. When a test restarts its server, the test is moved to the next member.
+ZKBRIDGE_WHOLE_SUITES=1 adds the tests in OTHERS and ISOLATED. LEFT_OUT lists the excluded tests with their reasons.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ SHORT = (
     "test.SessionTimeoutTest",
     "test.WatcherFuncTest",
 )
-"""The test classes of the short run."""
+"""The test classes that run without ZKBRIDGE_WHOLE_SUITES=1."""
 OTHERS = (
     "GetAllChildrenNumberTest",
     "RemoveWatchesCmdTest",

@@ -1,4 +1,4 @@
-"""Drives the two brokers of kafka-brokers.yaml with a steady flow of records while their servers fail."""
+"""Sends a steady flow of records through the two brokers of kafka-brokers.yaml while ZooKeeper servers fail."""
 
 from __future__ import annotations
 

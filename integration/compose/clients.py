@@ -1,4 +1,4 @@
-"""ZooKeeper clients for the compose tests: kazoo on the host or in a container, and a recording writer."""
+"""ZooKeeper clients for the compose tests: kazoo on the host or in a container, and one that records its writes."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ while True:
 
 
 def wait_serving(port: int, version: str = "") -> None:
-    """Waits until `srvr` shows that the server serves. That is sooner than Docker's next health check."""
+    """Polls `srvr` until the server serves, which is faster than waiting for Docker's health check."""
 
     def is_serving() -> bool:
         output = ask_four_letters(port, "srvr")
@@ -61,7 +61,8 @@ class Writer:
         self.acknowledged: list[str] = []
         self.unknown: list[str] = []
         self.interruptions = 0
-        """How often the connection was lost. A loss between two writes adds nothing to `unknown`."""
+        """How often the connection was lost. This includes losses while no write was in flight, which `unknown` misses.
+        """
         self._ending = threading.Event()
         self._failure: BaseException | None = None
         self._client_of_port = port
@@ -121,7 +122,7 @@ class Writer:
 
 
 def try_create(client: KazooClient, path: str, data: bytes) -> bool:
-    """Tries to create a znode, and returns whether it exists now. Any other error counts as false."""
+    """Tries to create a znode. Returns True if it was created or already existed, and False after any other error."""
     try:
         client.create(path, data)
     except NodeExistsError:

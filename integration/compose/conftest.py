@@ -33,12 +33,12 @@ def engine() -> Iterator[Engine]:
 
 @pytest.fixture(scope="session")
 def product(engine: Engine) -> str:
-    """Our image, built from the tree."""
+    """The name of the zkbridge image, built from the source tree."""
     return provide(engine, PRODUCT)
 
 
 @pytest.fixture(scope="session")
 def next_product(engine: Engine, product: str) -> Iterator[str]:
-    """The image of the next release."""
+    """The name of an image with the same build and a higher version number, for upgrade tests."""
     with next_release(engine, product) as image:
         yield image

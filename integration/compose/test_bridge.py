@@ -1,4 +1,7 @@
-"""docker/compose/bridge.yaml: one bridge, used from this machine and from containers, stopped, killed and replaced."""
+"""Tests docker/compose/bridge.yaml, which runs one zkbridge server.
+
+Clients connect from the host and from containers. The server's container is stopped, killed and replaced.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The tests' Docker engine works: containers reach each other, and the host reaches published ports."""
+"""Tests the Docker engine itself: containers reach each other, and the host reaches published ports."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""docker/compose/ensemble.yaml with kafka-brokers.yaml: servers are killed, replaced and upgraded under load."""
+"""Tests docker/compose/ensemble.yaml with kafka-brokers.yaml. Servers are killed, replaced and upgraded under load."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_one_leads_and_all_show_one_tree(ensemble: Project) -> None:
 
 
 def test_each_is_killed_in_turn_and_nothing_is_lost(engine: Engine, ensemble: Project) -> None:
-    """Clients of the other two servers keep writing meanwhile."""
+    """While one of the three servers is down, clients of the other two servers keep writing."""
     for killed in SERVERS:
         others = [name for name in SERVERS if name != killed]
         with Writer(PORTS[others[0]], f"/{killed}-1") as first, Writer(PORTS[others[1]], f"/{killed}-2") as second:

@@ -1,4 +1,7 @@
-"""docker/compose/ensemble-flags.yaml with kafka-brokers.yaml: one ensemble and one etcd cluster under two brokers."""
+"""Tests docker/compose/ensemble-flags.yaml with the two Kafka brokers of kafka-brokers.yaml.
+
+The same zkbridge servers form both a ZooKeeper ensemble and an etcd cluster.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""docker/compose/etcd.yaml serves etcd's API, and our image runs a compose file written for etcd's image."""
+"""Tests docker/compose/etcd.yaml, and that our image works in a compose file written for etcd's image."""
 
 from __future__ import annotations
 

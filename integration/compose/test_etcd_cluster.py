@@ -1,4 +1,7 @@
-"""docker/compose/etcd-cluster.yaml with kafka-brokers.yaml: two brokers on three bridges on three members of etcd."""
+"""Tests docker/compose/etcd-cluster.yaml with the two Kafka brokers of kafka-brokers.yaml.
+
+The brokers use three zkbridge servers, which store their data in a three-member etcd cluster.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ def cluster(engine: Engine, product: str) -> Iterator[Project]:
 
 
 def _wait_recovered(cluster: Project, number: int) -> None:
-    """Waits until the bridge with this number serves, and the etcd member with this number is healthy."""
+    """Waits until the zkbridge server with this number serves, and the etcd member with this number is healthy."""
     wait_serving(PORTS[number])
     health = ("exec", cluster.container(f"etcd{number}"), ETCDCTL, "endpoint", "health")
     wait_until(lambda: cluster.engine.run(*health).returncode == 0, TIMEOUT_S, f"etcd{number} is healthy")
@@ -53,7 +56,7 @@ def test_the_host_reaches_each_broker_at_its_advertised_address(cluster: Project
 def test_bridges_and_members_of_etcd_are_killed_and_no_record_is_lost(
     engine: Engine, cluster: Project, tmp_path: Path
 ) -> None:
-    """One bridge and one etcd member are killed at a time, so every broker loses its bridge once."""
+    """Kills each zkbridge server in turn, together with one etcd member, so that every broker has to reconnect."""
     with brokers.flowing_records(cluster, tmp_path, "records") as records:
         for number in PORTS:
             engine("kill", cluster.container(f"zoo{number}"), cluster.container(f"etcd{number}"))

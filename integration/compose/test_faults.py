@@ -1,4 +1,4 @@
-"""No acknowledged write is lost when a container is killed, paused, disconnected or replaced under load."""
+"""Tests that no acknowledged write is lost when a container is killed, paused, disconnected or replaced."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""On a full volume the server refuses writes and serves reads. It recovers by itself when space is freed."""
+"""Tests that on a full Docker volume the server refuses writes, serves reads, and recovers when space is freed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""docker/compose/kafka.yaml: a broker whose ZooKeeper is a bridge, by Kafka's own tools in and outside of Docker."""
+"""Tests docker/compose/kafka.yaml, in which a Kafka broker uses zkbridge as its ZooKeeper.
+
+The tests run Kafka's command-line tools, both in containers and on the host.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
-"""docker/compose/monitoring.yaml: Prometheus scrapes the bridge, and every query of the dashboard returns data.
+"""Tests docker/compose/monitoring.yaml: Prometheus scrapes zkbridge, and every query of the dashboard returns data.
 
-Grafana is not started, because no package provides a stand-in for its image. Only its configuration is checked.
+Grafana is not started, because its image cannot be rebuilt from packages on a machine without a registry. Only
+Grafana's configuration is checked.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ def _ask(path: str, **parameters: str) -> Any:
         with urllib.request.urlopen(url, timeout=30) as answer:
             return json.load(answer)["data"]
     except OSError:
-        # It does not listen yet.
+        # Prometheus does not listen yet.
         return None
 
 

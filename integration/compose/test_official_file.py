@@ -1,4 +1,4 @@
-"""A compose file written for ZooKeeper's official image behaves the same with that image and with ours."""
+"""Tests that a compose file written for ZooKeeper's official image behaves the same with our image."""
 
 from __future__ import annotations
 

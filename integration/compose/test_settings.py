@@ -1,4 +1,4 @@
-"""Our image applies the environment variables of ZooKeeper's official image, and reports those without effect."""
+"""Tests that our image applies the variables of ZooKeeper's official image, and reports those that it ignores."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_every_setting_of_the_official_image_is_taken(engine: Engine, product: s
     with container(engine, product, environment) as started:
         output = _settings(started.ask("conf"))
         with zookeeper(started.port(2181)) as client:
-            # More than the megabyte that is the limit without the flag.
+            # The data exceeds the default limit of one megabyte.
             client.create("/large", bytes(1_900_000))
     wanted = {
         "tickTime": "1000",

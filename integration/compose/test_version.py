@@ -1,4 +1,4 @@
-"""A plain `docker build` gives the image the version of the commit."""
+"""Tests that `docker build` without build arguments gives the image the version of the current commit."""
 
 from zkbridge.packaging.version import build_version
 

@@ -63,7 +63,7 @@ def target(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
 
 @pytest.fixture(scope="session")
 def fresh(target: ZooKeeperServer, tmp_path_factory: pytest.TempPathFactory) -> Iterator[FreshServer]:
-    """A server of the same kind as `target`, with default settings."""
+    """A server with default settings. It runs the same implementation as `target`: zkbridge or ZooKeeper."""
     with type(target)(tmp_path_factory.mktemp("fresh"), PLAIN_SETTINGS) as server:
         yield FreshServer(server)
 

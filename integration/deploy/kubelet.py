@@ -32,7 +32,7 @@ from zkbridge.commands import image
 TIMEOUT_S: Final = 240.0
 STEP_S: Final = 0.2
 PROBE_TIMEOUT_S: Final = 30.0
-"""Longer than the manifest's timeout, because this machine may be busy."""
+"""The timeout of a pod's probe. It is longer than in the manifest, because this machine may be busy."""
 RESTART_PAUSE_S: Final = 5.0
 DATA: Final = "/data"
 OWN_HOSTS: Final = ("unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"')
@@ -52,7 +52,7 @@ class Pod:
 
 
 class Kubelet:
-    """Runs all pods of a namespace. `names` maps the other hosts that the manifests refer to to their addresses."""
+    """Runs all pods of a namespace as local processes. `names` has the addresses of other hosts in the manifests."""
 
     def __init__(
         self, api: ApiServer, namespace: str, network: Network, folder: Path, names: Mapping[str, str] | None = None

@@ -1,4 +1,4 @@
-"""A real API server accepts every object in docker/kubernetes, and rejects a misspelt field."""
+"""Tests that a real Kubernetes API server accepts every object in docker/kubernetes, but no misspelt field."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def test_the_api_server_takes_every_object_and_a_pod_of_each_template(
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("file", FILES)
 def test_a_misspelt_field_is_refused(api: ApiServer, namespace: str, file: str) -> None:
-    """Misspells the last field of each object, to prove that the previous test can fail."""
+    """Misspells the last field of each object, to prove that the API server really validates the manifests."""
     for text in documents(file):
         last = list(FIELD.finditer(text))[-1]
         wrong = f"{text[: last.start(1)]}{last[1]}x{text[last.end(1) :]}"

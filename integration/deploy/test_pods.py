@@ -21,7 +21,7 @@ from integration.peers import golang
 from integration.peers.process import ChildProcess, ask_four_letters
 
 HOSTS = ("h1", "h2", "h3", "h4")
-"""One host more than there are pods, so that a replaced pod gets another address."""
+"""The hosts for the pods. There is one spare host, so that a replaced pod gets a different address."""
 
 
 @pytest.fixture(scope="module")
@@ -95,7 +95,7 @@ def test_bridges_live_without_etcd_and_are_ready_with_it(controllers: ApiServer,
 
 @pytest.mark.timeout(1200)
 def test_an_ensemble_loses_one_server_at_a_time_and_nothing_else(controllers: ApiServer, tmp_path: Path) -> None:
-    """The leader is evicted, as by `kubectl drain`; later a volume is lost and replaced as docs/kubernetes.md says."""
+    """Evicts the leader's pod, as `kubectl drain` does. Then replaces a lost volume as in docs/kubernetes.md."""
     api, workload = controllers, "ensemble/statefulsets/zookeeper"
     with Network(HOSTS) as network, contextlib.closing(Kubelet(api, "ensemble", network, tmp_path)) as kubelet:
         apply(api, kubelet, "ensemble", "ensemble.yaml")

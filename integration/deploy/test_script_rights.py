@@ -1,4 +1,4 @@
-"""Root does not run a java.env with its own rights if another user can edit it."""
+"""Tests that a server started as root does not run java.env as root if another user can edit that script."""
 
 import os
 import subprocess
@@ -17,7 +17,7 @@ SHOW_USER = 'JVMFLAGS="-Dzookeeper.maxCnxns=$(id -u) -Dzookeeper.superUser=$(id 
 
 @pytest.fixture
 def folder():
-    """Unlike pytest's folders, this one can be entered by every user."""
+    """A temporary folder with a zoo.cfg. Unlike pytest's folders, it is accessible to every user."""
     if os.geteuid() != 0:
         refuse("changing the user takes root")
     with tempfile.TemporaryDirectory() as name:

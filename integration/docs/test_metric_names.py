@@ -1,4 +1,4 @@
-"""The metrics that the monitoring pages name, in tables and in alert rules, are those that the servers export."""
+"""Tests that the metrics in the documentation's tables and alert rules match the metrics that the servers export."""
 
 import re
 from urllib.error import HTTPError
@@ -15,7 +15,7 @@ from integration.peers.servers import Bridge
 from tests.waiting import wait_until
 
 NOT_OURS = {"absent", "by", "changes", "group_left", "increase", "job", "max", "offset", "on", "rate", "up"}
-"""The words of PromQL in the alert rules, and the metric and the label that Prometheus adds."""
+"""Words in the alert rules that are not our metrics: PromQL's own words, and names that Prometheus adds."""
 
 
 def metrics_settings(port):

@@ -1,4 +1,4 @@
-"""The documents are accurate: each shell block runs, and each link and citation resolves."""
+"""Tests the documentation: each shell block runs, and each link and citation resolves."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ SHELL_WORDS = frozenset({"make", "pip", "docker", "zkbridge", "etcdcore", "etcdc
 
 @pytest.fixture(scope="session")
 def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The folder with the commands that pages call."""
+    """The folder with the programs that the documentation's examples call, such as etcdctl and zkCli.sh."""
     folder = tmp_path_factory.mktemp("programs") / "bin"
     make_programs(folder)
     return folder
@@ -36,7 +36,7 @@ def test_the_commands_of_a_page_run_from_top_to_bottom(page: Page, programs: Pat
 
 
 def test_a_failing_command_is_reported_with_its_line(programs: Path, tmp_path: Path) -> None:
-    """Proves that the runner can fail."""
+    """Proves that a broken example in the documentation would fail the tests."""
     path = tmp_path / "page.md"
     path.write_text("```sh\ntrue\n```\n\n```sh\nfalse\n```\n")
     page = read_page(path)
@@ -92,7 +92,6 @@ def test_links_lead_to_files_and_headings_that_exist(page: Page) -> None:
 
 
 def test_pages_and_headings_cited_in_sources_exist() -> None:
-    """Checks every page and heading that a source file names."""
     anchors = {other.name: other.anchors for other in PAGES}
     cited = 0
     for folder in ("etcdcore", "zkbridge", "tests", "integration"):
@@ -105,7 +104,7 @@ def test_pages_and_headings_cited_in_sources_exist() -> None:
 
 
 def test_every_page_of_docs_is_in_the_table_of_contents() -> None:
-    """docs/README.md lists every page, and README.md links to it."""
+    """docs/README.md must list every page, and the top-level README.md must link to docs/README.md."""
     contents = read_page(ROOT / "docs" / "README.md")
     linked = {(contents.path.parent / urldefrag(target)[0]).resolve() for target, _ in contents.links}
     assert {page.path for page in PAGES if page.path.parent == ROOT / "docs"} - {contents.path} <= linked

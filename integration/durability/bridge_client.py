@@ -1,7 +1,7 @@
 """Clients that write continuously while their server is killed, and verify their data after each restart.
 
-All clients share one event loop. On each connection a client resumes its session, compares its subtree with its ledger,
-and writes until the connection ends.
+All clients share one event loop. On each connection a client resumes its session, compares its subtree with the state
+that it expects (`Ledger`), and writes until the connection ends.
 
 Invariants:
 1. A client's session state (id, password, highest zxid seen) comes only from the server's replies.
@@ -196,7 +196,7 @@ async def read_subtree(client: SessionClient, root: str) -> dict[str, Seen]:
 
 
 class WritingClient:
-    """Sends random writes to its own subtree and records them in its ledger."""
+    """A client that sends random writes to its own subtree, and tracks the expected result in a `Ledger`."""
 
     def __init__(self, number: int, server: KilledServer, seed: int) -> None:
         self.root: Final = f"/client{number}"

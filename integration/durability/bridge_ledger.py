@@ -25,7 +25,7 @@ ANYONE: Final = wire.acl_vector([(31, b"world", b"anyone")])
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """The expected state of a znode. `birth` exists only in the model, and distinguishes znodes at one path."""
+    """The expected state of a znode. `birth` distinguishes a recreated znode from an earlier one at the same path."""
 
     data: bytes
     version: int = 0
@@ -220,8 +220,10 @@ class Ledger:
         self.zxids[path, node.birth, node.version] = (czxid, mzxid)
 
     def settle(self, seen: dict[str, Seen]) -> None:
-        """Adopts the tree read after a restart. Raises LedgerBroken unless a prefix of the unanswered requests explains
-        it.
+        """Takes the tree that was read after a restart as the new acknowledged state.
+
+        Raises LedgerBroken unless that tree results from the acknowledged requests plus a prefix of the unanswered
+        ones.
         """
         nodes = {path: found.node for path, found in seen.items()}
         for count, tree in enumerate([self.acknowledged, *(sent.after for sent in self.sent)]):

@@ -1,4 +1,4 @@
-"""The parent's record of a killed member's acknowledged writes, which checks that each restart still has them."""
+"""Records the writes that a member acknowledged, and checks that the member still has them after each kill."""
 
 from typing import Final, final
 
@@ -11,7 +11,7 @@ class PromiseBroken(AssertionError):
 
 @final
 class History:
-    """Checks the frames of the member's successive processes."""
+    """Checks the reports that a repeatedly killed member sends to the test process, for lost or reordered writes."""
 
     def __init__(self) -> None:
         self.acknowledged: dict[int, int] = {}

@@ -27,14 +27,15 @@ def mounted(path: Path, size_mib: int) -> Iterator[Path]:
 
 
 class ThinDisk:
-    """ext4 on a loop device whose image is sparse, as on a thin volume. Mounted at `path` until `close`.
+    """An ext4 file system on a sparse image, which imitates a thin-provisioned volume. Mounted at `path` until `close`.
 
-    While the pool is full the file system still has free blocks, but a write-back into one of them fails. The blocks
-    of its journal and its tables are allocated, so the file system itself keeps working.
+    The image is stored on another file system, the pool. While the pool is full, ext4 still reports free blocks, but a
+    write-back into such a block fails. The journal and the metadata tables are preallocated, so ext4 itself keeps
+    working.
     """
 
     def __init__(self, pool: Path, path: Path, size_mib: int) -> None:
-        """`pool` is an empty file system that is larger than the disk."""
+        """`pool` is an empty file system that will hold the disk's image. It must be larger than `size_mib`."""
         self.path = path
         self._pool = pool
         self._image = pool / "image"
@@ -55,7 +56,10 @@ class ThinDisk:
         (self._pool / "ballast").unlink()
 
     def remount(self) -> None:
-        """Empties the page cache. It mounts a copy: another mount namespace may keep the old file system alive."""
+        """Mounts the disk again, which empties its page cache.
+
+        A copy of the image is mounted, because another mount namespace may keep the old file system alive.
+        """
         # The status is ignored because `sync` reports earlier failed write-backs.
         subprocess.run(["sync", "--file-system", self.path], check=False, capture_output=True)
         _run("umount", self.path)

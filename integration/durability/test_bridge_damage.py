@@ -1,4 +1,4 @@
-"""Tests the exit status, log and data of a bridge that starts on a damaged or locked directory."""
+"""Tests the exit status, log and data of a server that starts on a damaged or locked data directory."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def _write_nodes(port: int) -> None:
 
 
 def _is_committed(folder: Path, value: bytes) -> bool:
-    """Returns whether the engine has committed `value`. It commits every 100 ms."""
+    """Returns whether `value` is in the server's LMDB database. The server commits to LMDB every 100 ms."""
     with (
         lmdb.open(str(folder / "data" / "member" / "db"), readonly=True, max_dbs=len(TABLE_NAMES)) as environment,
         environment.begin() as view,
@@ -42,7 +42,7 @@ def _is_committed(folder: Path, value: bytes) -> bool:
 
 @pytest.fixture(scope="module")
 def image(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The folder of a bridge that was killed after its last acknowledged write. Its store has synced all writes."""
+    """The folder of a server that was killed after all its acknowledged writes had reached the LMDB database."""
     folder = tmp_path_factory.mktemp("image")
     with Bridge(folder) as bridge:
         _write_nodes(bridge.port)
@@ -79,7 +79,7 @@ def _events(bridge: Bridge, name: str) -> list[dict[str, object]]:
 
 
 def _failed_start_status(bridge: Bridge) -> int:
-    """Starts a bridge that must refuse to start, and returns its exit status."""
+    """Starts a server that must refuse to start, and returns its exit status."""
     bridge.child.spawn()
     assert bridge.child.process is not None
     try:
@@ -91,7 +91,7 @@ def _failed_start_status(bridge: Bridge) -> int:
 
 @pytest.mark.timeout(240)
 def test_a_bridge_with_a_torn_log_starts_with_every_znode_and_logs_the_truncation(image: Path, tmp_path: Path) -> None:
-    """test_damage.py tears the last records at every byte. This test samples evenly spaced offsets."""
+    """Tears the log at evenly spaced offsets. test_damage.py covers every byte offset of the last records."""
     intact = _segment(image).read_bytes()
     end = len(intact.rstrip(b"\0"))
     first = intact.index(b"value %02d" % (NODES - 2))

@@ -1,4 +1,4 @@
-"""Tests a bridge on a disk that fills up: it refuses writes, serves everything else, and recovers without loss."""
+"""Tests a server on a disk that fills up: it refuses writes, serves everything else, and recovers without loss."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class Writer:
     """Writes znodes round-robin, one request at a time, and records the acknowledged values."""
 
     def __init__(self, connection: RawConnection, idle: RawConnection | None = None) -> None:
-        """`idle` is a second session, which the writer keeps alive with pings."""
+        """`idle` is the connection of a second session, which this class keeps alive with pings."""
         self._connection: Final = connection
         self._idle: Final = idle
         self._number = 0

@@ -1,4 +1,4 @@
-"""Tests that memory stays bounded over 200,000 writes, and that a short retention also bounds the store."""
+"""Tests that memory stays bounded over 200,000 writes, and that keeping little history also bounds the disk usage."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ WINDOW: Final = 500
 VALUE_BYTES: Final = 100
 MIB: Final = 1 << 20
 HISTORY_BYTES_MAX: Final = 400
-"""The most memory that a retained revision may take. Its value is on disk and its index entry is in memory."""
+"""The most memory that one revision of history may take. Only its index entry is in memory; its value is on disk."""
 SHORT_RETENTION_S: Final = 1
 STORE_BYTES_MAX: Final = 20 * MIB
-"""The bound with a short retention. With the full history the store takes 34 MiB."""
+"""The largest allowed size of the store when little history is kept. With the full history the store takes 34 MiB."""
 LOG_FILES_MAX: Final = 4
 
 

@@ -1,4 +1,4 @@
-"""Tests that acknowledged writes and sessions survive when a bridge is repeatedly killed or stopped under load."""
+"""Tests that acknowledged writes and sessions survive when a server is repeatedly killed or stopped under load."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ VERIFY_S_MAX: Final = 120.0
 
 
 class Restarts:
-    """One bridge that is restarted repeatedly, and the clients that keep their sessions throughout."""
+    """One server that is restarted repeatedly, and the clients that keep their sessions throughout."""
 
     def __init__(self, folder: Path, seed: int) -> None:
         self.bridge: Final = Bridge(folder, {"tickTime": "1000"}, free_port())
@@ -38,10 +38,10 @@ class Restarts:
         self.starts_ms: Final[list[int]] = []
 
     async def run_once(self, work_s: float | None, end: Callable[[], None]) -> None:
-        """Starts the bridge, runs the clients, and calls `end`.
+        """Starts the server, runs the clients, and calls `end` to kill or stop the server.
 
-        `work_s` is the time from when all clients have verified their data until `end`. With None, `end` comes at a
-        random time after the start.
+        `end` is called `work_s` seconds after all clients have verified their data. If `work_s` is None, `end` is
+        called at a random time after the start.
         """
         started = time.monotonic()
         self.bridge.child.spawn()

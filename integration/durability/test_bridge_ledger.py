@@ -1,4 +1,7 @@
-"""Tests that the ledger detects a lost write, a partial multi, a gap and a changed zxid."""
+"""Tests `Ledger`, a client's model of its znodes.
+
+The model must detect a lost write, a partial multi, a gap in the sequence of writes and a changed zxid.
+"""
 
 from dataclasses import replace
 
@@ -16,7 +19,7 @@ def _set(path: str, data: bytes) -> Step:
 
 @pytest.fixture
 def ledger() -> Ledger:
-    """A ledger with two creates and a set acknowledged, and with a set and a multi of two sets unanswered."""
+    """A `Ledger` in which two creates and a setData are acknowledged, and a setData and a multi are unanswered."""
     ledger = Ledger(ROOT)
     requests = [
         Request((Step(wire.CREATE2, ROOT),)),

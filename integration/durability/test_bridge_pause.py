@@ -1,4 +1,4 @@
-"""Tests that a bridge that was paused for longer than the session timeout does not expire its live clients."""
+"""Tests that a server does not expire live sessions after it was paused for longer than their timeout."""
 
 from __future__ import annotations
 

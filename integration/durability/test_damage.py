@@ -19,7 +19,7 @@ PUTS: Final = 12
 
 
 def _config(data_dir: Path) -> MemberConfig:
-    """Returns a configuration in which the engine never commits by itself, so recovery depends on the log."""
+    """Returns a configuration in which the member never commits to LMDB by itself, so recovery depends on the WAL."""
     return MemberConfig(
         data_dir,
         commit_interval_ms=10_000,
@@ -53,7 +53,10 @@ async def _contents_after_start(data_dir: Path) -> tuple[Member, list[bytes]]:
 
 
 async def _write_image_of_a_power_failure(data_dir: Path, image: Path) -> None:
-    """Copies a directory that has a checkpoint and later unsynced engine commits, which recovery must not trust."""
+    """Writes to `image` a data directory as a power failure could leave it.
+
+    The directory has a checkpoint, followed by LMDB commits that were never synced and that recovery must not trust.
+    """
     member = Member.open(_config(data_dir))
     async with asyncio.TaskGroup() as group:
         group.create_task(member.serve(), name="member")

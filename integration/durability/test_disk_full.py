@@ -37,7 +37,7 @@ def _fill(ballast: Path) -> None:
 
 
 class Puts:
-    """Submits puts and records the acknowledged ones. `collect` picks up those that had to wait for space."""
+    """Submits puts and records the acknowledged ones. `collect` records puts that complete after space is freed."""
 
     def __init__(self) -> None:
         self.number = 0

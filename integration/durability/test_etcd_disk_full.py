@@ -1,4 +1,4 @@
-"""Tests etcdcore's health on a disk that fills up. etcd exits in this case, so it cannot be the reference."""
+"""Tests etcdcore's `/health` on a disk that fills up. There is no comparison with etcd, which exits on a full disk."""
 
 from __future__ import annotations
 

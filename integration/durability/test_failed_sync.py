@@ -1,4 +1,7 @@
-"""A thin volume is full for a while, so write-backs fail. The server restarts in the same mount, and loses nothing."""
+"""Tests that no acknowledged write is lost when the kernel's write-back fails on a full thin-provisioned volume.
+
+The server restarts without a remount, so the page cache still holds the data that never reached the disk.
+"""
 
 from __future__ import annotations
 
@@ -54,7 +57,10 @@ def _create(bridge: Bridge, name: bytes, count: int) -> list[bytes]:
 
 
 def _fail_the_log(bridge: Bridge, disk: ThinDisk) -> None:
-    """The write of an entry fails. The kernel reports EIO or ENOSPC: the server ends, or waits for space."""
+    """Makes the write of a WAL entry fail, and then kills the server.
+
+    Depending on whether the kernel reports EIO or ENOSPC, the server exits or waits for space.
+    """
     with RawConnection(bridge.port) as connection:
         connection.open_session()
         disk.fill_pool()
@@ -74,7 +80,10 @@ def _fail_the_checkpoint(bridge: Bridge, disk: ThinDisk) -> None:
 
 
 def _fail_after_a_kill(bridge: Bridge, disk: ThinDisk) -> None:
-    """Another process flushes the store's pages and takes the error, so no server ever sees it."""
+    """Kills the server, and makes an fsync of its database fail in the test's process.
+
+    The kernel reports a write-back error only once, so the restarted server never sees the error.
+    """
     bridge.kill()
     disk.fill_pool()
     with (disk.path / "data" / "member" / "db" / "data.mdb").open("rb") as file, pytest.raises(OSError):
@@ -113,7 +122,7 @@ def test_acknowledged_writes_survive_a_failed_write_back_and_a_remount(tmp_path:
 
 
 def test_a_log_does_not_append_after_a_tail_that_only_the_page_cache_has(disk: ThinDisk) -> None:
-    """The process dies between a write and its sync, and the kernel's flush fails."""
+    """Imitates a process that dies between a WAL write and its fsync, after which the kernel's write-back fails."""
     directory, segment_bytes = disk.path / "wal", 1 << 20
     wal = Wal.create(directory, b"metadata", segment_bytes)
     append(wal, entry(1))

@@ -20,12 +20,12 @@ SEED: Final = 20_260
 START_S_MAX: Final = 0.3
 """Every other kill comes within this time of the process start, so that some kills interrupt the log replay."""
 WORK_S_MAX: Final = 0.2
-"""The other kills come within this time after the member becomes writable."""
+"""A kill that does not target the startup comes within this time after the member begins to accept writes."""
 OPEN_S_MAX: Final = 60.0
 
 
 class MemberProcess:
-    """One member process, from its start to its kill -9, and the frames that it reported."""
+    """One member process, from its start to its kill -9, and the reports that it sent to the test through a pipe."""
 
     def __init__(self, context: multiprocessing.context.ForkServerContext, data_dir: Path) -> None:
         self._pipe, theirs = context.Pipe(duplex=False)

@@ -1,4 +1,4 @@
-"""Tests that a server with default settings serves on a small volume, or exits with the space that it needs."""
+"""Tests that a server with default settings serves on a small disk, or exits and reports how much space it needs."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def test_three_members_on_volumes_of_100_mib_take_twice_that_and_catch_up_by_sna
 
 
 def test_a_log_with_a_segment_of_64_mib_serves_on_a_volume_of_100_mib(tmp_path: Path) -> None:
-    """An earlier release could create such a directory, but could not serve on it."""
+    """An earlier release could leave a 64 MiB WAL segment on so small a disk, and then had no space to serve."""
     with mounted(tmp_path / "disk", 100) as disk, _bridge(tmp_path, disk) as bridge:
         assert bridge.stop() == 0
         (segment,) = (disk / "data" / "member" / "wal").glob("*.wal")

@@ -11,7 +11,7 @@ from integration.peers.etcd import TARGETS, EtcdServer, OurEtcd, RealEtcd, targe
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """Runs a test that takes `etcd` on each target."""
+    """Runs each test that uses the `etcd` fixture once on etcdcore and once on the real etcd."""
     if "etcd" in metafunc.fixturenames:
         metafunc.parametrize("etcd", target_names(), indirect=True)
 

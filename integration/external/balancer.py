@@ -14,7 +14,10 @@ POLL_S = 0.05
 
 
 class Balancer:
-    """Each new connection goes to the next of `ports`. Connections whose first bytes contain `blocked` are closed."""
+    """A TCP load balancer that sends each new connection to the next of `ports`.
+
+    It closes a connection whose first bytes contain `blocked`.
+    """
 
     def __init__(self, *ports: int) -> None:
         self.ports = ports

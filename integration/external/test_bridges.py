@@ -1,4 +1,4 @@
-"""Two servers on one real etcd: what their clients see of each other, and of crashes and restarts."""
+"""Tests two zkbridge servers on one real etcd: each shows the other's writes, also after crashes and restarts."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def test_etcd_restarts_under_a_client_and_nothing_is_lost(etcd: EtcdServer, brid
 
 
 def test_a_bridge_whose_history_was_compacted_reloads_the_tree(etcd: EtcdServer, bridges: list[ExternalBridge]) -> None:
-    """One server is frozen while its connection breaks, the other server writes, and etcd is compacted."""
+    """One server is paused and loses its etcd connection. Meanwhile the other server writes, and etcd is compacted."""
     # kazoo drops its watches when it disconnects, and disconnects after a third of the timeout.
     writer, reader = connect(bridges[0]), connect(bridges[1], timeout_s=40.0)
     for name in ("kept", "changed", "deleted"):
@@ -145,7 +145,7 @@ def test_a_bridge_starts_while_etcd_is_down_and_is_alive_but_not_ready(tmp_path:
 
 
 def test_a_restored_cluster_is_refused(tmp_path: Path, etcd: EtcdServer) -> None:
-    """Its revision has decreased, so changes that clients have seen may no longer exist."""
+    """Restoring a snapshot lowers etcd's revision, so changes that ZooKeeper clients have seen may no longer exist."""
     snapshot = tmp_path / "snapshot.db"
     with ExternalBridge(tmp_path / "bridge", etcd=[etcd]) as bridge:
         client = connect(bridge)

@@ -1,4 +1,4 @@
-"""A tree moves from a data directory to a real etcd and back: `zkbridge copy`."""
+"""Tests `zkbridge copy`, which copies all znodes from a data directory to a real etcd and back."""
 
 from __future__ import annotations
 

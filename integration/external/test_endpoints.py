@@ -1,4 +1,4 @@
-"""How the server and the commands handle and report unusable etcd endpoints, with and without a usable one."""
+"""Tests how the server and the other commands report unusable etcd endpoints, with and without a usable endpoint."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ def old(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OldEtcd]:
 
 @pytest.fixture(scope="module")
 def bad(tmp_path_factory: pytest.TempPathFactory, etcd: RealEtcd, old: OldEtcd) -> Iterator[dict[str, str]]:
-    """Yields unusable endpoints, each with the cause that must be reported for it."""
+    """Yields unusable etcd endpoints, each with the cause that zkbridge must report for that endpoint."""
     folder = tmp_path_factory.mktemp("bad")
     authority = Authority(folder / "certificates")
     pair = authority.issue("server")

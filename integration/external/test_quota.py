@@ -1,4 +1,4 @@
-"""A bridge on a real etcd that reaches its quota, and the remedy that the docs give."""
+"""Tests a zkbridge server whose external etcd reaches its storage quota, and the documented recovery steps."""
 
 import os
 import re
@@ -18,7 +18,10 @@ DOCUMENT = Path(__file__).parents[2] / "docs" / "etcd-cluster.md"
 
 
 def create_until_refused(clients):
-    """Returns the paths by outcome. Each client writes below its own parent, so the creates are in flight together."""
+    """Creates znodes until etcd's quota refuses them. Returns the paths by outcome: created, refused or unknown.
+
+    Each client writes below its own parent, so that the creates are in flight together.
+    """
     outcomes = {"created": [], "refused": [], "unknown": []}
     for round_number in range(200):
         paths = [f"/p{number}/{round_number}" for number in range(len(clients))]
@@ -45,8 +48,8 @@ def run_documented_remedy(etcd, folder):
 
 
 def test_no_refused_create_exists_and_the_documented_remedy_lets_writes_go_on(tmp_path):
-    # etcd's size changes when it commits a batch. A commit for each write lets it pass the quota between the check of
-    # a request and its apply, which is when it applies the request and reports the error.
+    # etcd's size changes only when it commits a batch. With a commit for each write, etcd can exceed the quota between
+    # checking a request and applying it. etcd then applies the request and still reports the error.
     flags = (f"--quota-backend-bytes={QUOTA_BYTES}", "--backend-batch-limit=1")
     with (
         RealEtcd(tmp_path / "etcd", flags) as etcd,

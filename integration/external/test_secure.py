@@ -1,4 +1,4 @@
-"""A server on an etcd that requires a certificate and a password, including the expiry of both."""
+"""Tests a zkbridge server whose external etcd requires a client certificate and a login, also after they expire."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What several servers on one healthy etcd share, and what they keep apart. No test here stops a server."""
+"""Tests which state is shared between zkbridge servers that use the same etcd. No test in this file stops a server."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.waiting import wait_until
 CLIENTS_EACH = 50
 NODES_EACH = 3
 EPHEMERALS = 300
-"""More than the 128 operations that etcd allows in one transaction."""
+"""The number of ephemerals in one session. It exceeds the 128 operations that etcd allows in one transaction."""
 TOGETHER = 50
 
 
@@ -33,7 +33,7 @@ def bridges(tmp_path_factory: pytest.TempPathFactory, etcd: EtcdServer) -> Itera
 
 
 def test_sequential_nodes_of_fifty_clients_on_each_of_two_bridges(bridges: list[ExternalBridge]) -> None:
-    # A ping is answered behind the client's own writes, and kazoo gives up a connection after a third of the timeout.
+    # The reply to a ping waits for the client's earlier writes, and kazoo disconnects after a third of the timeout.
     clients = [connect(bridge, timeout_s=40.0) for _ in range(CLIENTS_EACH) for bridge in bridges]
     clients[0].create("/p")
     made = [client.create_async("/p/x-", sequence=True) for _ in range(NODES_EACH) for client in clients]

@@ -1,4 +1,4 @@
-"""SIGTERM on a bridge whose clients keep writing."""
+"""Tests stopping a zkbridge server on an external etcd with SIGTERM while its clients keep writing."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ CLIENT_COUNT = 4
 
 
 def write_until_closed(port: int, parent: str, window: int, answered: list[str]) -> None:
-    """Keeps `window` creates outstanding."""
+    """Keeps `window` creates in flight until the server disconnects. Appends each created path to `answered`."""
     client = RawClient(port)
     with client.socket, suppress(Closed, ConnectionError):
         client.connect()

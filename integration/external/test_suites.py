@@ -1,6 +1,6 @@
-"""Short runs of the client suites against a server in the external mode, on etcd and on etcdcore.
+"""Runs shortened client test suites against a zkbridge server whose data is in a separate etcd or etcdcore.
 
-Each runs in a pytest process of its own. `make test-external` runs them at full size.
+Each suite runs in its own pytest process. `make test-external` runs the suites at full size.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ pytestmark = [
 
 @pytest.fixture(autouse=True)
 def on_the_store(store: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Makes `target_class` and `suite_servers` start external-mode servers, here and in child processes."""
+    """Makes tests in this process and in child processes start zkbridge servers that keep their data in `store`."""
     monkeypatch.setenv("ZKBRIDGE_TEST_TARGET", "external")
     monkeypatch.setenv("ZKBRIDGE_TEST_ETCD", store)
 

@@ -1,9 +1,11 @@
-"""Runs the simulator's ZooKeeper client on real time and real sockets, with the same traffic, histories and checkers.
+"""Runs the simulation tests' ZooKeeper client (`SimClient`) on a real clock and real sockets.
+
+The client sends the same requests and records the same histories as in a simulation, so the same checks apply.
 
 Invariants:
-1. Only an answered request counts as a touch, because the server received it after it was sent. A session that ends
-   less than its timeout after that send has expired early.
-2. An exception in a callback ends the run. None is merely printed.
+1. A reply proves that the server saw activity on the session no earlier than the time at which the request was sent. A
+   session that ends less than its timeout after that time has expired early. Unanswered requests prove nothing.
+2. An exception in a callback ends the run. No exception is merely printed.
 """
 
 from __future__ import annotations
@@ -20,13 +22,13 @@ from tests.simulation.harness.zookeeper.history import History
 
 TIMEOUT_MS: Final = 6000
 CONNECT_S_MAX: Final = 1.0
-"""After this time the client tries another server, because this one may be partitioned."""
+"""The timeout for connecting. The client then tries another server, because the first may be partitioned."""
 NOTES_MAX: Final = 300
 Address = tuple[str, int]
 
 
 class RealTime:
-    """Replaces the simulated world for a client: a real clock, a random source and a trace."""
+    """Gives a `SimClient` a real clock, a random generator and a trace log, in place of the simulated ones."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, rng: Random) -> None:
         self._loop: Final = loop
@@ -45,7 +47,7 @@ class RealTime:
 
 
 class Connector:
-    """Replaces the simulated network for clients. Each connection goes to a random server."""
+    """Gives a `SimClient` real TCP connections in place of simulated ones. Each connection goes to a random server."""
 
     def __init__(self, group: asyncio.TaskGroup, addresses: Sequence[Address], rng: Random) -> None:
         self._group: Final = group
@@ -87,12 +89,15 @@ class Connector:
         return str(peer[0]) if peer else None
 
     def is_delivering(self, transport: asyncio.BaseTransport | None) -> bool:
-        """Returns False, because on a real network only a reply proves delivery."""
+        """Always returns False, because a client on a real network cannot know that its bytes will reach the server."""
         return False
 
 
 class RealClient(SimClient):
-    """A client that counts only answered requests as touches of its session (invariant 1)."""
+    """A ZooKeeper client on real sockets that detects early session expiry.
+
+    The client assumes that a request has kept its session alive only if the server has answered that request.
+    """
 
     def __init__(self, time: RealTime, connector: Connector, history: History, name: str) -> None:
         self._pinged_s: Final[deque[float]] = deque()

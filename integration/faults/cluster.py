@@ -19,14 +19,15 @@ from integration.faults.network import Network
 from integration.peers.requirements import cache_dir
 
 HEALTHY_S_MAX: Final = 180.0
-"""The limit is generous because the machine may be busy."""
+"""How long to wait for the servers to serve. The limit is generous because the machine may be busy."""
 POLL_S: Final = 0.05
 
 
 class Cluster:
-    """Members of one kind, or bridges (b1, ...) in front of a store (m1, ...). Each has its own host and disk.
+    """The servers of one fault-injection run, each with its own network namespace and disk.
 
-    Inside the `with` block, the calling thread is in the clients' network namespace.
+    They are either all of one kind, or zkbridge servers (b1, ...) with an external etcd cluster (m1, ...). Inside the
+    `with` block, the calling thread is in the clients' network namespace.
     """
 
     def __init__(self, folder: Path, kind: type[Member], count: int, store: type[Member] | None = None) -> None:

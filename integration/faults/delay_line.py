@@ -27,7 +27,7 @@ _TAP_WITHOUT_HEADER: Final = 0x0002 | 0x1000
 
 
 def open_tap(name: str) -> int:
-    """Creates a tap and returns its descriptor. Closing the descriptor removes the tap."""
+    """Creates a TAP network device and returns its file descriptor. Closing the descriptor removes the device."""
     descriptor = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
     fcntl.ioctl(descriptor, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _TAP_WITHOUT_HEADER))
     return descriptor

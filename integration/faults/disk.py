@@ -24,7 +24,7 @@ from integration.faults.network import run
 IMAGES: Final = Path("/dev/shm")
 PREFIX: Final = "zkfaults"
 SIZE_MIB: Final = 640
-"""Enough for two preallocated logs of etcd or ZooKeeper. Only written blocks take memory."""
+"""The size of a disk: enough for two preallocated logs of etcd or ZooKeeper. Only written blocks take memory."""
 _FREEZE: Final = 0xC0045877
 _THAW: Final = 0xC0045878
 _SHUT_DOWN: Final = 0x8004587D
@@ -32,7 +32,7 @@ _WITHOUT_FLUSH: Final = struct.pack("I", 2)
 
 
 def remove_left_over() -> None:
-    """Unmounts the disks of dead runs and frees their memory."""
+    """Unmounts the disks that killed test runs left behind, and frees their memory."""
     for image in IMAGES.glob(f"{PREFIX}-*"):
         if psutil.pid_exists(int(image.name.split("-")[1])):
             continue
@@ -82,7 +82,7 @@ class Disk:
         self.is_stalled = True
 
     def resume(self) -> None:
-        """Ends a stall."""
+        """Lets the writes and syncs continue that `stall` blocked."""
         if self.is_stalled:
             self._control(_THAW)
             self.is_stalled = False
@@ -96,11 +96,11 @@ class Disk:
         self._ballast.unlink(missing_ok=True)
 
     def lose_power(self, end_server: Callable[[], None]) -> None:
-        """Discards all unsynced data. The server must already be paused.
+        """Discards all unsynced data, as a power failure would. The server must already be paused.
 
         `end_server` is called after the file system is shut down, because otherwise the kernel would flush the server's
-        writes. Then a copy of the image is mounted: another mount namespace may keep the old file system alive, and the
-        kernel would mount that one again.
+        writes. Then a copy of the image is mounted. Mounting the original could reuse the old file system, if another
+        mount namespace has kept it alive.
         """
         self._control(_SHUT_DOWN, _WITHOUT_FLUSH)
         end_server()

@@ -31,7 +31,7 @@ SWITCH_PROBABILITY: Final = 0.05
 
 
 class _Worker:
-    """The state of one client: its member, and when its pending request was sent."""
+    """The state of one etcd client: the member that it is connected to, and the send time of its pending request."""
 
     def __init__(self, number: int) -> None:
         self.number: Final = number
@@ -43,7 +43,7 @@ class _Worker:
 
 
 class EtcdLoad(Load):
-    """The etcd clients of one round. Their keys share a prefix."""
+    """The etcd clients that generate load during one round of faults. Their keys share a prefix."""
 
     def __init__(self, group: asyncio.TaskGroup, addresses: Sequence[Address], prefix: str, rng: Random) -> None:
         super().__init__(rng)
@@ -102,7 +102,7 @@ class EtcdLoad(Load):
             await asyncio.sleep(self._rng.uniform(*REQUEST_GAP_S))
 
     async def _one_request(self, worker: _Worker, called_s: float) -> None:
-        """Sends one random request. Records it if it is answered, and records a write in any case."""
+        """Sends one random request. A read is recorded only if it is answered. A write is always recorded."""
         client = self._clients[worker.server]
         key = f"{self._prefix}k{self._rng.randrange(KEYS)}"
         choice = self._rng.random()

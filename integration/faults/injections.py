@@ -1,7 +1,7 @@
-"""The faults. Each is injected into one member under load, is then healed, and counts only if it had a visible effect.
+"""Injects faults, such as kills, partitions and full disks, into one server at a time while clients send requests.
 
-Each fault returns a description of its effect, such as "12 requests were in flight", or "" if it had none. An injection
-without effect is replaced by another one.
+Each fault is repaired afterwards. Its method returns a description of the effect, such as "12 requests were in flight",
+or "" if no effect was seen. A fault without an effect is not counted, and another fault is injected instead.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from integration.peers.build import our_python
 from tests.waiting import until
 
 EFFECT_S_MAX: Final = 10.0
-"""How long to wait for a fault's effect. A fault without one does not count."""
+"""How long to wait for a fault to have a visible effect. A fault that has no effect by then is not counted."""
 DISK_FAULTS: Final = frozenset({"power loss", "stalled disk", "slow disk", "full disk"})
 ETCD_FAULTS: Final = frozenset({"compaction", "moved leader", "replaced member"})
 ANSWERS_ARRIVE_S: Final = 0.1
@@ -42,8 +42,10 @@ class Injections:
     """Injects faults one at a time and counts them by kind."""
 
     def __init__(self, cluster: Cluster, rng: Random, only: str | None = None, other_build: Sequence[str] = ()) -> None:
-        """`other_build` is the interpreter command of another build. If it is given, members switch between both
-        builds.
+        """`only` restricts the injections to the kind of fault with that name.
+
+        `other_build` is the command that starts the Python interpreter of another zkbridge version. If it is given, one
+        kind of fault restarts a server on the other version.
         """
         self._cluster: Final = cluster
         self._network: Final = cluster.network
@@ -81,7 +83,9 @@ class Injections:
             self.kinds = {only: self.kinds[only]}
 
     async def inject(self, loads: Loads) -> None:
-        """Injects one of the least used kinds of fault, and waits until all members serve and all clients progress."""
+        """Injects a fault of a kind that has been used least. Then waits until all servers serve and all clients get
+        replies.
+        """
         fewest = min(self.counts[kind] + self.without_effect[kind] for kind in self.kinds)
         kind = self._rng.choice(
             [kind for kind in self.kinds if self.counts[kind] + self.without_effect[kind] == fewest]
@@ -112,7 +116,10 @@ class Injections:
         await asyncio.sleep(self._rng.uniform(*PROLONG_S))
 
     async def _wait_for_effect(self, sign: Callable[[], int]) -> int:
-        """Waits until `sign` is nonzero, prolongs the fault, and returns that value. Returns 0 on timeout."""
+        """Polls `sign` until it returns a nonzero value, lets the fault last a little longer, and returns the value.
+
+        Returns 0 on timeout.
+        """
         deadline = asyncio.get_running_loop().time() + EFFECT_S_MAX
         while not (found := sign()):
             if asyncio.get_running_loop().time() > deadline:
@@ -153,7 +160,7 @@ class Injections:
         assert member.ends_with in (None, status), f"{member.name} ended with {status}:\n{member.child.log_tail()}"
 
     async def _change_build(self, loads: Loads, member: Member) -> str:
-        """Restarts the member on the other build, as a rolling upgrade or a rollback does."""
+        """Restarts the server on the other zkbridge version, as a rolling upgrade or a rollback does."""
         waiting = _in_flight(loads, member)
         await self._stop(member)
         is_other = member.build == self._other_build
@@ -166,7 +173,7 @@ class Injections:
         began_s = loads[0].time.now_s
 
         def left_waiting() -> int:
-            """Counts the requests in flight, once the replies sent before the pause have had time to arrive."""
+            """Counts the requests that wait for the paused server, once its last replies have arrived."""
             return _in_flight(loads, member) if loads[0].time.now_s > began_s + ANSWERS_ARRIVE_S else 0
 
         try:
@@ -208,7 +215,10 @@ class Injections:
         wrote_s = 0.0
 
         def has_reported() -> int:
-            """Returns 1 if the server exited or logged the full disk. Keeps writing to use up its reserve."""
+            """Returns 1 if the server has exited or has logged that its disk is full, and 0 otherwise.
+
+            Also writes large values once a second, to use up the disk space that the server has preallocated.
+            """
             nonlocal wrote_s
             if loads[0].time.now_s > wrote_s + 1:
                 wrote_s = loads[0].time.now_s

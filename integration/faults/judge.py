@@ -1,6 +1,7 @@
-"""Checks the histories of a run.
+"""Checks the requests and replies that clients recorded during a fault-injection run.
 
-The simulator's checkers use zxids. Porcupine ignores zxids, and checks linearizability from times and values.
+The checks shared with the simulation tests rely on zxids. Porcupine, a linearizability checker, uses only times and
+values.
 """
 
 from __future__ import annotations
@@ -73,7 +74,9 @@ def require_linearizable(calls: Sequence[Call], first_version: int, folder: Path
 
 
 def calls_of(history: History, registers: Sequence[str], reads: frozenset[Kind]) -> Iterator[Call]:
-    """Yields the writes to `registers`, and the reads of those kinds that must return the latest value."""
+    """Yields the operations to check for linearizability: writes to the znodes `registers`, and reads of the kinds
+    `reads`.
+    """
     for operation in history.operations:
         if operation.kind in reads and operation.is_acknowledged and operation.path in registers:
             assert operation.result is None or isinstance(operation.result, bytes)
@@ -97,6 +100,9 @@ def _call(operation: Operation, key: str, value: bytes, is_write: bool) -> Call:
 
 
 def judge_history(history: History, registers: Sequence[str], reads: frozenset[Kind], folder: Path) -> int:
-    """Runs every check that needs only the history. Returns the number of operations that porcupine verified."""
+    """Checks the recorded requests and replies without contacting a server.
+
+    Returns the number of operations that porcupine proved linearizable.
+    """
     check_all(history)
     return require_linearizable(list(calls_of(history, registers, reads)), 0, folder)

@@ -39,7 +39,10 @@ run reports the measured time.
 
 
 class Load(ABC):
-    """A group of clients of any protocol, as the injections and the run use it. A server is named by its IP address."""
+    """A group of ZooKeeper or etcd clients that send requests while faults are injected.
+
+    The `server` parameters are IP addresses.
+    """
 
     outlived_s = 0.0
     """The longest time that an ephemeral outlived its session's timeout."""
@@ -57,7 +60,9 @@ class Load(ABC):
 
     @abstractmethod
     def kill_client(self, server: str) -> str:
-        """Kills and replaces a client that waits for `server`. Returns a description, or "" if no client waits."""
+        """Kills and replaces a client that waits for a reply from `server`. Returns a description, or "" if there is
+        none.
+        """
 
     @abstractmethod
     def write_large_values(self) -> None:
@@ -73,7 +78,9 @@ class Load(ABC):
 
     @abstractmethod
     async def settle(self) -> None:
-        """Stops sending, waits for pending replies and for dead sessions to expire, and checks the final state."""
+        """Stops sending requests, waits for pending replies and for killed clients' sessions to expire, and checks the
+        data.
+        """
 
     @abstractmethod
     def judge(self, folder: Path) -> int:
@@ -91,8 +98,8 @@ class Load(ABC):
 class ZooKeeperLoad(Load):
     """ZooKeeper clients that share znodes below `root`.
 
-    `latest_reads` are the kinds of read that must show every earlier acknowledged write. For `shares_zxids`, see
-    `History`.
+    `latest_reads` are the kinds of read that must show every earlier acknowledged write. `shares_zxids` is True if the
+    servers may give several writes the same zxid.
     """
 
     def __init__(
@@ -228,7 +235,7 @@ class ZooKeeperLoad(Load):
         self.connector.close()
 
     def _connect_reader(self) -> RawClient:
-        """Opens a session on the first server. On a busy machine that server may be in an election."""
+        """Opens a session on the first server. Retries, because on a busy machine that server may be in an election."""
         host, port = self._addresses[0]
         deadline_s = time.monotonic() + READER_TIMEOUT_S
         while True:

@@ -34,7 +34,10 @@ LOG_LEVEL: Final = os.environ.get("ZKBRIDGE_TEST_LOG_LEVEL", "info")
 
 
 class Member(ABC):
-    """One server. `peers` maps the names of the store's members to their IP addresses, and may include this server."""
+    """One server under test. `peers` maps the names of the cluster's voting members to their IP addresses.
+
+    `peers` may include this server.
+    """
 
     has_zookeeper: ClassVar[bool] = False
     has_etcd: ClassVar[bool] = False
@@ -76,7 +79,7 @@ class Member(ABC):
 
     @abstractmethod
     def is_serving(self) -> bool:
-        """Returns whether the server accepts writes, itself or through its leader."""
+        """Returns whether the server accepts writes, either as the leader or by forwarding them to the leader."""
 
     def pause(self) -> None:
         """Suspends the process with SIGSTOP."""
@@ -109,7 +112,7 @@ class Member(ABC):
         return "Mode:" in ask_four_letters(ZOOKEEPER_PORT, "srvr", ANSWER_TIMEOUT_S, self.host.ip)
 
     def _is_healthy(self) -> bool:
-        """Returns the result of etcd's `/health`, which reads through the leader."""
+        """Returns whether etcd's `/health` endpoint succeeds. That endpoint makes a read that needs the leader."""
         try:
             with urllib.request.urlopen(f"http://{self.host.ip}:{ETCD_PORT}/health", timeout=ANSWER_TIMEOUT_S) as page:
                 return bool(json.load(page)["health"] == "true")
@@ -190,7 +193,9 @@ class Bridge(Member):
         return [*self.serve_command(), "--data-dir", data, "--wal-segment-bytes", str(4 << 20)]
 
     def is_serving(self) -> bool:
-        """Also opens a session, which is a write, because `srvr` still answers on a full disk."""
+        """Returns whether the server accepts writes. Opens a session to find out, since `srvr` answers on a full disk
+        too.
+        """
         return self._answers_four_letters() and self._grants_session()
 
     def _grants_session(self) -> bool:

@@ -83,7 +83,7 @@ def _enter(descriptor: int) -> None:
 
 
 def remove_left_over() -> None:
-    """Kills the servers and removes the namespaces of dead runs."""
+    """Kills the servers and removes the network namespaces that killed test runs left behind."""
     for path in _NAMESPACES.glob(f"{PREFIX}-*"):
         if not psutil.pid_exists(int(path.name.split("-")[1])):
             _remove(path.name)
@@ -97,7 +97,7 @@ def _remove(namespace: str) -> None:
 
 
 class Network:
-    """One host for each server, and one for the clients."""
+    """A test network with one network namespace for each server, and one for all clients."""
 
     def __init__(self, names: Sequence[str]) -> None:
         self.hosts: Final = {
@@ -146,7 +146,7 @@ class Network:
                 _remove(namespace)
 
     def entered(self) -> contextlib.AbstractContextManager[None]:
-        """Returns a context in which this thread is on the clients' host."""
+        """Returns a context manager that moves this thread into the clients' network namespace."""
         return inside(self.hosts[CLIENTS].namespace)
 
     # --- partitions and packet loss ---

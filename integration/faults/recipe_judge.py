@@ -20,7 +20,10 @@ def check_holder_order(name: str, holders: Iterable[str]) -> None:
 
 
 class QueueHistory:
-    """Records when each put and take began and ended, from any thread. It generates unique items."""
+    """Records when each put into a queue and each take from it began and ended. Any thread may call it.
+
+    Every item that it puts is unique.
+    """
 
     def __init__(self) -> None:
         self._clock: Final = count()

@@ -41,7 +41,7 @@ UNCERTAIN: Final = (KazooException, KazooTimeoutError)
 
 
 class Consumer:
-    """A proxy for a Queue's client that records the items whose delete got no reply. The recipe drops such items."""
+    """Wraps the client of a kazoo Queue, to record the items whose delete got no reply. kazoo may lose such items."""
 
     def __init__(self, client: Client, history: QueueHistory) -> None:
         self._client: Final = client
@@ -77,7 +77,9 @@ class RecipeLoad(Load):
         self.known: Final[Counter[str]] = Counter()
         self.unknown: Final[Counter[str]] = Counter()
         self._holders: Final[dict[str, list[tuple[int, str]]]] = {"lock": [], "election": []}
-        """The version of the counter that each holder has replaced, and the holder's znode."""
+        """For each time the lock or the leadership was held: the counter's version before the increment, and the
+        holder's znode.
+        """
         self._queue: Final = QueueHistory()
         self._left: Final[list[bytes]] = []
 
@@ -159,7 +161,7 @@ class RecipeLoad(Load):
             self._holders[name].append((stat.version, lock.node))
 
     def _produce(self, client: Client) -> None:
-        """Puts several items at a time, since a queue of one has no order."""
+        """Puts several items into the queue at a time, because order cannot be checked with only one item queued."""
         queue = client.Queue(f"{self._root}/queue")
         for _ in range(BURST):
             self._queue.put(queue.put)

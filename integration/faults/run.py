@@ -1,8 +1,10 @@
-"""Runs servers under faults, until interrupted or for a number of injections: `python -m integration.faults.run
---help`.
+"""Injects faults into running servers, until interrupted or for a number of faults.
 
-Each system in turn is started, runs several rounds and is stopped. Each round prints the running totals. An unlimited
-run also simulates some seeds after each system, because the simulator reaches interleavings that real processes cannot.
+    python -m integration.faults.run --help
+
+Each deployment in SYSTEMS is started in turn, runs several rounds of faults and is stopped. Each round prints the
+running totals. An unlimited run also runs some seeded simulations after each deployment, because the simulator reaches
+interleavings that real processes cannot.
 
 The last line of output is a JSON object with the totals. The exit status is 0 only if no violation was found.
 """
@@ -48,16 +50,16 @@ ROUND_INJECTIONS: Final = 12
 CANNOT_RUN: Final = 3
 """The exit status if the machine lacks a prerequisite."""
 STOPPED: Final = 130
-"""The exit status of a system's process that was interrupted."""
+"""The exit status of the child process that tests one deployment, if that process was interrupted."""
 ROUNDS_PER_SYSTEM: Final = 10
-"""The number of rounds for each start of a system, unless --injections is given."""
+"""The number of rounds of faults after each start of a deployment, unless --injections is given."""
 SEEDS_PER_SYSTEM: Final = 40
-"""The number of seeds that each kind of simulation runs between two systems."""
+"""The number of seeds that each kind of simulation runs before the next deployment is tested."""
 
 
 @dataclass(frozen=True, slots=True)
 class System:
-    """A kind of server, their number, and the kinds of read that must show every earlier acknowledged write."""
+    """A deployment to test: the kind and number of its servers, and the kinds of read that must never be stale."""
 
     kind: type[Member]
     count: int
@@ -80,7 +82,11 @@ SYSTEMS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Faults:
-    """The choice of faults. `only` restricts the run to one kind. For `other_build`, see `Injections`."""
+    """The command-line options that select faults.
+
+    `only` restricts the run to one kind of fault. `other_build` is the interpreter command of another zkbridge version,
+    on which servers are restarted to imitate upgrades and rollbacks.
+    """
 
     only: str | None
     other_build: Sequence[str]
@@ -128,7 +134,7 @@ class Count:
 def make_loads(
     system: System, cluster: Cluster, group: asyncio.TaskGroup, number: int, rng: random.Random
 ) -> list[Load]:
-    """Returns loads for every protocol that the cluster serves."""
+    """Returns the groups of test clients for every protocol that the cluster serves: ZooKeeper's, etcd's or both."""
     loads: list[Load] = []
     if addresses := cluster.zookeeper_addresses:
         shares_zxids = system.kind.shares_zxids
@@ -142,7 +148,7 @@ def make_loads(
 async def run_round(
     system: System, cluster: Cluster, injections: Injections, wanted: int, count: Count, rng: random.Random
 ) -> None:
-    """Runs the loads during `wanted` injections, and then checks their histories."""
+    """Runs the clients while `wanted` faults are injected, and then checks what the clients recorded."""
     errors: list[BaseException] = []
 
     def note_error(_loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
@@ -180,7 +186,7 @@ async def run_round(
 async def run_cluster(
     system: System, cluster: Cluster, rng: random.Random, wanted: int, count: Count, faults: Faults
 ) -> None:
-    """Starts the cluster and runs rounds until `wanted` injections have had an effect."""
+    """Starts the cluster, and injects faults until `wanted` of them have had a visible effect."""
     cluster.start()
     await cluster.wait_serving()
     other_build = faults.other_build if all(member.ends_with is not None for member in cluster.members) else ()
@@ -197,7 +203,11 @@ async def run_cluster(
 
 
 def run_system(name: str, seed: int, wanted: int, count: Count, faults: Faults) -> None:
-    """Runs one system. On a violation it keeps logs and histories, and raises an error that names their folder."""
+    """Tests the deployment `SYSTEMS[name]` under faults.
+
+    On a violation, keeps the logs and the clients' histories, and raises an error that contains the path of their
+    folder.
+    """
     system = SYSTEMS[name]
     folder = Path(tempfile.mkdtemp(prefix=f"zkfaults-{name}-"))
     print(f"{name}, seed {seed}", flush=True)
@@ -219,7 +229,7 @@ def _stop_with_parent() -> None:
 
 
 def _run_child(name: str, seed: int, wanted: int, count: Count, faults: Faults, parent: Connection) -> None:
-    """Runs one system and sends the totals to the parent, however the run ends."""
+    """Calls `run_system`, and sends the totals to the parent process even if the run fails."""
     os.setpgid(0, 0)  # Only the parent forwards Ctrl-C, because a second one would interrupt the cleanup.
     threading.Thread(target=_stop_with_parent, daemon=True).start()
     logging.getLogger("kazoo").setLevel(logging.CRITICAL)  # kazoo logs every connection that a fault breaks.
@@ -236,9 +246,10 @@ def _run_child(name: str, seed: int, wanted: int, count: Count, faults: Faults, 
 
 
 def run_in_process(name: str, seed: int, wanted: int, count: Count, faults: Faults) -> tuple[int, Count]:
-    """Calls `run_system` in a new process. Returns its exit status and the updated totals.
+    """Calls `run_system` in a new process. Returns the exit status of that process and the updated totals.
 
-    grpcio's threads stay in the network namespace in which they were started, and would not reach the next system.
+    A new process is needed because grpcio's threads stay in the network namespace in which they were started, and could
+    not reach the next deployment's servers.
     """
     context = multiprocessing.get_context("spawn")
     receiving, sending = context.Pipe(duplex=False)
@@ -273,7 +284,7 @@ def main() -> int:
     parser.add_argument("--earlier", type=Path, help="a checkout of another build; members switch to it and back")
     parser.add_argument("--seed", type=int, default=int(time.time()))
     options = parser.parse_args()
-    signal.signal(signal.SIGINT, signal.default_int_handler)  # A shell starts its background jobs with it ignored.
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # A shell starts its background jobs with SIGINT ignored.
     names = options.system or list(SYSTEMS)
     faults = Faults(options.only, earlier_python(options.earlier) if options.earlier else ())
     count = Count()

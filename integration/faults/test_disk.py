@@ -17,7 +17,7 @@ WAIT_FOR_WRITES = 7
 
 
 def test_a_store_whose_disk_lost_unsynced_pages_reverts_to_its_last_sync(tmp_path: Path) -> None:
-    """The kernel may write the first pages early. They then refer to pages that never reached the disk."""
+    """The kernel may write the database's first pages before a sync. Those pages then refer to pages that were lost."""
     require_program("mkfs.ext4", "e2fsprogs")
     if os.geteuid() != 0:
         refuse("only root may mount a disk")

@@ -1,4 +1,4 @@
-"""Short runs of the fault harness, which must find no violation in our servers or in the real ones.
+"""Injects a few faults into each kind of deployment. No violation may be found in our servers or in the real ones.
 
 Each run is a separate process, because it enters a network namespace that other tests must not share.
 """
@@ -59,7 +59,7 @@ def test_the_harness_finds_no_violation_in_real_zookeeper_and_etcd(system: str) 
 
 @pytest.mark.timeout(1800)
 def test_a_run_over_several_systems_adds_up_their_injections() -> None:
-    """`make torture` runs this way. Each system has its own network, and the etcd clients must reach every one."""
+    """`make torture` also tests several deployments in one run. The etcd clients must reach each deployment."""
     assert run("core", 1, "--system", "core", "--only", "pause")["injections"] == 2
 
 

@@ -1,4 +1,4 @@
-"""Tests that the recipe checks detect planted errors and accept the effects of a lost connection. No server runs."""
+"""Tests that the lock and queue checkers detect planted errors, and tolerate lost replies. No server runs."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ from tests.simulation.harness.zookeeper.history import Broken
 
 
 def filled() -> tuple[QueueHistory, dict[str, bytes]]:
-    """Returns a history and its items. The put of "?" got no reply, "a" to "c" followed, and "x" was never put."""
+    """Returns a queue's history, and its items by name.
+
+    The put of "?" got no reply. The items "a" to "c" were put after it. The item "x" was never put.
+    """
     history, put = QueueHistory(), Mock(side_effect=[ConnectionLoss, None, None, None])
     items = {"x": b"invented"}
     for name in "?abc":

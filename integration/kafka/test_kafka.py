@@ -38,7 +38,7 @@ pytestmark = pytest.mark.timeout(900)
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """The server under test and two brokers. A later test starts the second broker."""
+    """The ZooKeeper server under test and two Kafka brokers. The second broker runs only after a test starts it."""
 
     zookeeper: ZooKeeperServer
     brokers: list[KafkaBroker]
@@ -75,7 +75,7 @@ class Cluster:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """A server with one running broker and a second one prepared."""
+    """A ZooKeeper server with one running Kafka broker, and a second broker that is configured but not started."""
     folder = tmp_path_factory.mktemp("kafka")
     with target_class()(folder / "server") as server:
         connect = server.address + CHROOT
@@ -215,7 +215,7 @@ def test_the_other_broker_takes_over_when_the_controller_is_killed(cluster: Clus
 
 
 def test_the_brokers_log_no_error_that_they_would_not_log_on_zookeeper(cluster: Cluster) -> None:
-    """This test must run last, because it checks the logs of all the others."""
+    """This test must run last, because it checks what the brokers logged during all the other tests."""
     known = [re.compile(pattern) for pattern, _ in ERRORS_OF_ZOOKEEPER_ITSELF]
     errors = [error for broker in cluster.brokers for error in broker.errors()]
     assert [error for error in errors if not any(pattern.match(error) for pattern in known)] == []

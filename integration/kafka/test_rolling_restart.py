@@ -18,7 +18,7 @@ RECORDS_PER_SECOND = 50
 
 @pytest.mark.timeout(900)
 def test_no_broker_loses_its_session_and_no_record_is_lost(tmp_path: Path) -> None:
-    """A producer runs throughout. While each server is down a topic is created, which needs the others to commit."""
+    """A producer runs throughout. While each server is down, a new topic proves that the others accept writes."""
     commands = KafkaCommands(tmp_path / "commands")
     with Quorum(OurMember, tmp_path / "servers") as quorum, ExitStack() as running:
         connect = quorum.addresses + CHROOT

@@ -44,7 +44,7 @@ def compiled_by_configuration() -> set[str]:
 
 
 def compiled_packages(include: Sequence[str]) -> list[str]:
-    """Returns the folders that a pattern with a wildcard names, each with a trailing slash."""
+    """Returns the folders of the `include` patterns that have a wildcard, each with a trailing slash."""
     return [pattern.partition("*")[0].lstrip("/") for pattern in include if "*" in pattern]
 
 
@@ -97,7 +97,7 @@ def _is_fixed_tuple(annotation: ast.expr | None) -> bool:
 
 
 def _may_be_floats(value: ast.expr) -> bool:
-    """Returns whether the value may consist of floats only. One integer or string makes a tuple safe."""
+    """Returns whether the expression may be a tuple of only floats. One integer or string rules that out."""
     if isinstance(value, ast.Tuple):
         return bool(value.elts) and all(_may_be_floats(part) for part in value.elts)
     if isinstance(value, ast.UnaryOp):
@@ -114,7 +114,7 @@ def syntax_trees() -> dict[str, ast.Module]:
 
 
 def _imports(tree: ast.Module) -> dict[str, tuple[str, str]]:
-    """Maps each name of a `from ... import` to its module and its name there."""
+    """Maps each name that a `from ... import` binds to the source module and the original name in that module."""
     return {
         alias.asname or alias.name: (node.module or "", alias.name)
         for node in ast.walk(tree)
@@ -126,7 +126,7 @@ def _imports(tree: ast.Module) -> dict[str, tuple[str, str]]:
 def find_closed_bases() -> list[str]:
     """Returns `module: class < base` for each compiled base that lacks a needed `allow_interpreted_subclasses`.
 
-    A base needs it if its subclass is plain Python, or itself allows plain subclasses.
+    A base needs that mypyc attribute if a subclass is not compiled, or if a subclass has the attribute too.
     """
     compiled = compiled_by_configuration()
     trees = syntax_trees()
@@ -148,7 +148,7 @@ def _is_open(node: ast.ClassDef) -> bool:
 
 
 def _is_closed(name: str, tree: ast.Module) -> bool:
-    """Returns whether the class forbids plain subclasses. Exceptions allow them even in compiled modules."""
+    """Returns whether mypyc forbids uncompiled subclasses of this class. Exception classes always allow them."""
     classes = {node.name: node for node in ast.walk(tree) if isinstance(node, ast.ClassDef)}
     if name not in classes or _is_open(classes[name]):
         return False
@@ -157,7 +157,7 @@ def _is_closed(name: str, tree: ast.Module) -> bool:
 
 
 def find_unsafe_type_checks(trees: Mapping[str, ast.Module], compiled: Collection[str]) -> list[str]:
-    """Returns `module:line: class` for each `isinstance` or `issubclass` of a compiled ABC in a plain module."""
+    """Returns `module:line: class` for each `isinstance` or `issubclass` of a compiled ABC in an uncompiled module."""
     imports = {module: _imports(tree) for module, tree in trees.items()}
     bases = {
         (module, node.name): [ast.unparse(base) for base in node.bases]

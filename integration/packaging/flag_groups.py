@@ -203,7 +203,10 @@ def _secure(flag_files: FlagFiles) -> list[str]:
 
 
 def _peer_hostname(flag_files: FlagFiles) -> list[str]:
-    """This flag needs a CA, and excludes the `--peer-cert-allowed-cn` of the group `secure`."""
+    """Returns flags that test `--peer-cert-allowed-hostname`.
+
+    That flag needs a CA, and cannot be combined with `--peer-cert-allowed-cn`, which the `secure` group uses.
+    """
     return [
         f"--peer-cert-file={flag_files.server.cert_file}",
         f"--peer-key-file={flag_files.server.key_file}",
@@ -289,7 +292,10 @@ def _get(url: str, context: ssl.SSLContext | None, body: bytes | None = None) ->
 
 
 def bridge_flags(flag_files: FlagFiles) -> list[str]:
-    """Returns every flag of a server with an embedded store, except --data-dir, --client-addr and --config."""
+    """Returns every flag of a zkbridge server without an external etcd.
+
+    --data-dir, --client-addr and --config are omitted.
+    """
     peer = f"https://127.0.0.1:{free_port()}"
     keys, trusted = flag_files.stores()
     return [

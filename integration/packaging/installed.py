@@ -36,7 +36,7 @@ class Environment:
 
     @property
     def python(self) -> Path:
-        """The interpreter."""
+        """The path of the environment's Python interpreter."""
         return self.directory / "bin" / "python"
 
     def run(self, program: str, *arguments: str | Path, variables: Mapping[str, str] | None = None) -> str:
@@ -54,7 +54,6 @@ class Environment:
         return done.stdout
 
     def pip(self, *arguments: str | Path, variables: Mapping[str, str] | None = None) -> str:
-        """Runs pip."""
         return self.run("python", "-m", "pip", "--disable-pip-version-check", *arguments, variables=variables)
 
     def version(self) -> str:

@@ -66,7 +66,10 @@ def test_no_compiled_module_has_a_constant_that_reads_as_unset() -> None:
     ],
 )
 def test_fixed_tuples_of_floats_are_found(source: str) -> None:
-    """mypyc 2.4.1 reads each of these as unset. `(B, C)` is reported because its types are unknown."""
+    """Compiled with mypyc 2.4.1, each of these constants raises an error as if it had never been set.
+
+    `(B, C)` is reported too, because the types of its elements are unknown.
+    """
     assert len(find_unsafe_constants(source)) == 1
 
 
@@ -88,11 +91,18 @@ def test_safe_constants_are_accepted(source: str) -> None:
 
 
 HARMLESS_CHECK = "zkbridge.server.monitoring.four_letter:"
-"""Every watcher is a client connection and no other module checks its class, so the cached result is always right."""
+"""The one uncompiled module that may use `isinstance` with a compiled abstract class.
+
+That check is true for every object that reaches it, and no other module checks the class of those objects. So the cache
+that compiled abstract classes share always holds the right result.
+"""
 
 
 def test_plain_modules_do_not_use_isinstance_with_compiled_abstract_classes() -> None:
-    """These classes share one cache: after "is this method a stream?" is false, "is it unary?" is false too."""
+    """Compiled abstract classes share one `isinstance` cache.
+
+    After `isinstance(x, A)` was false, `isinstance(x, B)` is false too, even if `x` is a `B`.
+    """
     checks = find_unsafe_type_checks(syntax_trees(), compiled_by_configuration())
     assert [found for found in checks if not found.startswith(HARMLESS_CHECK)] == []
 

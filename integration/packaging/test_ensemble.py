@@ -1,4 +1,4 @@
-"""`make ensemble` restarts a killed server, stops all servers on one signal, and reports a server that fails."""
+"""Tests that `make ensemble` restarts a killed server, stops all servers on a signal, and reports a failed server."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.waiting import wait_until
 
 WAIT_S = 300
 FIRST_PORTS = (30100, 30200, 30300)
-"""Each is the first of three consecutive ports, outside the range of `free_port`."""
+"""The first ports of three ranges with three ports each. `free_port` never returns these ports."""
 
 
 @pytest.fixture(scope="module")

@@ -1,4 +1,4 @@
-"""A failed build is reported with its cause. Each log is an excerpt of real output of pip and gcc."""
+"""Tests that a failed build is reported with its cause. The sample logs are real output of pip and gcc."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The C library that writes the WAL without holding the GIL, tested on real files."""
+"""Tests the C library that writes the WAL without holding the GIL, on real files."""
 
 import asyncio
 import errno
@@ -69,7 +69,7 @@ def test_serve_returns_after_its_timeout(library: WriteLibrary) -> None:
 
 
 def test_a_signal_does_not_make_the_thread_wait_for_ever(library: WriteLibrary) -> None:
-    """The thread relies on its timeout to retry after the disk was full."""
+    """The WAL thread's wait must return even after a signal, so that the thread can retry a write after a full disk."""
     writes = GilFreeWrites(library)
     returned, may_end = threading.Event(), threading.Event()
 
@@ -97,7 +97,7 @@ def test_a_signal_does_not_make_the_thread_wait_for_ever(library: WriteLibrary) 
 
 
 class _Files(OsFileOps):
-    """Real file operations that use the library in either build."""
+    """Real file operations that use the C library, whether or not the Python modules are compiled."""
 
     def __init__(self, library: WriteLibrary) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""The plain wheel works with exactly the lowest version that pyproject.toml declares for each dependency."""
+"""Tests that the pure-Python wheel works with the lowest version that pyproject.toml allows for each dependency."""
 
 import os
 import subprocess
@@ -73,7 +73,7 @@ TESTED = set()
 
 
 def runs(*subcommands):
-    """Records which subcommands a test runs."""
+    """Returns a decorator for a test, and adds the subcommands that the test runs to TESTED."""
     TESTED.update(subcommands)
     return lambda test: test
 
@@ -111,7 +111,7 @@ def lowest(tmp_path_factory):
 
 @pytest.fixture
 def servers_on_lowest(lowest, monkeypatch):
-    """Makes Bridge and OurEtcd run in that environment."""
+    """Makes the test's zkbridge and etcdcore servers run in the environment with the lowest dependency versions."""
     monkeypatch.setenv("ZKBRIDGE_TEST_PYTHON", str(lowest.python))
     monkeypatch.delenv("PYTHONPATH", raising=False)
 

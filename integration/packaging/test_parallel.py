@@ -1,4 +1,4 @@
-"""C files compile in parallel, the first failure is raised, and nothing starts after it."""
+"""Tests that C files compile in parallel, and that the first compiler error is raised and stops the build."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from zkbridge.packaging.parallel_compiler import PROGRESS_VARIABLE, run_all
 
 
 def test_all_targets_run_in_parallel_and_progress_is_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Two calls wait at one barrier, which sequential calls could never pass."""
+    """Two calls wait at one `threading.Barrier`, which they can pass only if they run at the same time."""
     progress = tmp_path / "progress"
     monkeypatch.setenv(PROGRESS_VARIABLE, str(progress))
     barrier, done = threading.Barrier(2, timeout=60), set[str]()

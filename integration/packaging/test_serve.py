@@ -1,4 +1,4 @@
-"""The background compiler of `make run` ends with the server, however the server ends."""
+"""Tests that the compiler that `make run` starts in the background exits whenever the server exits."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ while :; do sleep 0.1; done
 
 
 def start(folder: Path) -> tuple[subprocess.Popen[bytes], list[int]]:
-    """Starts `make run`, and returns it with the process ids of its compiler."""
+    """Starts `make run`. Returns its process, and the process ids of the background compiler."""
     server = folder / "bin" / "zkbridge"
     server.parent.mkdir()
     server.write_text(SERVER)
@@ -74,7 +74,7 @@ def test_the_compiler_has_the_lowest_priority_and_ends_with_the_server(tmp_path:
 
 
 def test_a_finished_compiler_prints_exactly_one_line(tmp_path: Path) -> None:
-    """The server is still running, so the compiler's standard input stays open."""
+    """The test keeps the compiler's standard input open, as a running server would."""
     command = [sys.executable, "-c", DONE, str(tmp_path)]
     compiler = subprocess.Popen(
         command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True

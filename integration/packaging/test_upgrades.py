@@ -1,4 +1,7 @@
-"""pip replaces 0.1.0 and every earlier commit, from each kind of source. Only plain wheels are built here."""
+"""Tests that `pip install --upgrade` replaces version 0.1.0 and any earlier commit's build.
+
+The new version comes from a wheel, an sdist, a git URL or a folder. Only pure-Python wheels are built.
+"""
 
 import shutil
 

@@ -1,4 +1,7 @@
-"""Both wheels build, install with only what they require, import and serve; the compiled one really is compiled."""
+"""Tests that the pure-Python wheel and the mypyc-compiled wheel build, install, import and serve.
+
+Each wheel is installed with only its declared dependencies. The compiled wheel must contain compiled modules.
+"""
 
 from __future__ import annotations
 
@@ -58,7 +61,7 @@ SUITES = (
 
 @dataclass(frozen=True)
 class Installed:
-    """A virtual environment with one of the wheels and what it requires, nothing else."""
+    """A virtual environment with only one of our wheels and its dependencies."""
 
     kind: BuildKind
     directory: Path
@@ -88,13 +91,13 @@ def install(kind: BuildKind, directory: Path) -> Installed:
 
 @pytest.fixture(scope="module")
 def pure(tmp_path_factory: pytest.TempPathFactory) -> Installed:
-    """The plain wheel, installed."""
+    """A virtual environment with the pure-Python wheel."""
     return install(BuildKind.PURE, tmp_path_factory.mktemp("pure") / "venv")
 
 
 @pytest.fixture(scope="module")
 def compiled(tmp_path_factory: pytest.TempPathFactory) -> Installed:
-    """The compiled wheel, installed."""
+    """A virtual environment with the mypyc-compiled wheel."""
     if not wheels.has_compiler():
         refuse("no C compiler or no Python headers (apt-get install gcc python3-dev, or `make peers` as root does it)")
     return install(BuildKind.COMPILED, tmp_path_factory.mktemp("compiled") / "venv")
@@ -135,7 +138,7 @@ def test_a_build_leaves_no_object_file_among_the_sources(pure: Installed, compil
 def test_the_command_in_the_plain_builds_log_installs_the_compiled_build(
     compiled: Installed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """`compiled` puts the wheel into the cache, so the command compiles nothing."""
+    """The `compiled` fixture has put the compiled wheel into the cache, so the command needs no compiler run."""
     environment = Environment(install(BuildKind.PURE, tmp_path / "venv").directory)
     monkeypatch.setenv("ZKBRIDGE_TEST_PYTHON", str(environment.python))
     monkeypatch.delenv("PYTHONPATH", raising=False)
@@ -152,7 +155,7 @@ def test_the_command_in_the_plain_builds_log_installs_the_compiled_build(
 
 @pytest.fixture(params=list(BuildKind), ids=lambda kind: str(kind.value))
 def installed(request: pytest.FixtureRequest) -> Installed:
-    """The plain and the compiled installation, one after the other."""
+    """Runs a test once with the pure-Python wheel and once with the compiled wheel."""
     found: Installed = request.getfixturevalue(request.param.value)
     return found
 
@@ -234,7 +237,7 @@ def test_every_flag_that_does_something_is_in_a_group(tmp_path: Path) -> None:
 
 
 def test_every_flag_of_the_bridge_is_covered(tmp_path: Path) -> None:
-    """This test starts no server, so it finds a missing flag without waiting for the compiler."""
+    """This test starts no server, so it reports an untested flag without waiting for the wheel to compile."""
     words = bridge_flags(FlagFiles(tmp_path))
     given = {word.removeprefix("--").partition("=")[0] for word in words}
     # The two peer flags exclude others in the list. The groups of etcdcore's flags cover them.

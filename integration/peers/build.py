@@ -1,4 +1,4 @@
-"""Selects the build that a test or a benchmark starts: this interpreter's, or that of ZKBRIDGE_TEST_PYTHON."""
+"""Selects the installation that tests and benchmarks start: this interpreter's, or the one in ZKBRIDGE_TEST_PYTHON."""
 
 import os
 import subprocess

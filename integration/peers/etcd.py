@@ -41,7 +41,7 @@ NOT_SERVING = (
 
 @dataclass(frozen=True, slots=True)
 class Certificates:
-    """The TLS files of a client port: the CA, the server's pair, and a client's pair if one is required."""
+    """The TLS files of a client port: the CA, and the certificate and key of the server and optionally of a client."""
 
     authority: Path
     server_certificate: Path
@@ -102,12 +102,12 @@ class EtcdServer(ServerUnderTest):
 
     @property
     def client_url(self) -> str:
-        """The one URL for clients."""
+        """The server's URL for clients."""
         return f"{'https' if self.certificates else 'http'}://{self.address}"
 
     @property
     def peer_url(self) -> str:
-        """The one URL for members."""
+        """The server's URL for the other members of its cluster."""
         return f"{self.peer_scheme}://127.0.0.1:{self.peer_port}"
 
     def channel(self) -> grpc.Channel:
@@ -163,7 +163,7 @@ class EtcdServer(ServerUnderTest):
 
 
 class RealEtcd(EtcdServer):
-    """etcd itself."""
+    """A real etcd server."""
 
     kind = "etcd"
 
@@ -194,7 +194,7 @@ class OldEtcd(EtcdServer):
 
 
 class MinimumEtcd(OldEtcd):
-    """The oldest release of 3.5 that a bridge accepts."""
+    """The oldest release of etcd 3.5 that zkbridge accepts."""
 
     kind = "minimum etcd"
 

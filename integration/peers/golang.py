@@ -46,9 +46,9 @@ def _program(name: str, module: str, version: str, folder: str = "") -> GoProgra
 ETCD_VERSION = "3.6.16"
 # The next minor version. etcdcore serves its clients too, so tests use both.
 ETCD_NEXT_VERSION = "3.7.3"
-# The last release of its line that a bridge refuses.
+# The last patch release of etcd 3.5 that zkbridge refuses.
 ETCD_OLD_VERSION = "3.5.12"
-# The first release of that line that a bridge accepts.
+# The first patch release of etcd 3.5 that zkbridge accepts.
 ETCD_MINIMUM_VERSION = "3.5.13"
 # The whole repository is published as a module too, but not at every patch release; the benchmark tool is only there.
 BENCHMARK_VERSION = "3.6.8"
@@ -167,10 +167,10 @@ def build_module(folder: Path, package: str = ".") -> Path:
 
 
 def build_test(folder: Path, package: str = ".", replaced: Mapping[str, Mapping[str, Path]] | None = None) -> Path:
-    """Returns the test binary of a package that a Go module in this repository contains or requires.
+    """Returns the test binary of a Go package. The package is in the module at `folder` or in one of its dependencies.
 
-    `replaced` maps a required module to the files that replace its own, by their path in the module. Go cannot replace
-    single files, so the module is copied into the cache first.
+    `replaced` patches dependencies. It maps a module's name to the replacement files, by their path in that module. Go
+    cannot replace single files, so the module is copied into the cache first.
     """
     digest = hashlib.sha256(package.encode())
     files = [path for path in sorted(folder.rglob("*")) if path.is_file() and path.suffix in (".go", ".mod", ".sum")]

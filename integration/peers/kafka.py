@@ -134,7 +134,10 @@ class KafkaCommands:
     def run(
         self, main_class: str, arguments: Sequence[str], timeout_s: int = COMMAND_TIMEOUT_S, expect_success: bool = True
     ) -> str:
-        """Runs a tool and returns stdout, or both streams if failure is allowed. Otherwise a nonzero status fails."""
+        """Runs a Kafka tool and returns its stdout. Fails unless the exit status is 0.
+
+        If `expect_success` is False, accepts any exit status and returns both stdout and stderr.
+        """
         command = [*_java(self.folder, 256, "WARN", "System.err"), main_class, *arguments]
         done = subprocess.run(command, capture_output=True, text=True, timeout=timeout_s, check=False)
         if expect_success and done.returncode != 0:

@@ -10,7 +10,7 @@ from tests.waiting import TIMEOUT_S
 
 @contextmanager
 def connected(hosts: str, timeout: float = 20.0, **options: object) -> Iterator[KazooClient]:
-    """Yields a connected client and closes it afterwards. `timeout` is the session's; kazoo gets all parameters."""
+    """Yields a connected client and closes it afterwards. `timeout` is the session timeout. `options` go to kazoo."""
     client = KazooClient(hosts, timeout=timeout, **options)
     client.start(timeout=TIMEOUT_S)
     try:

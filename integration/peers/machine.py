@@ -15,7 +15,7 @@ def _on_path(*programs: str) -> Callable[[], bool]:
 
 
 def has_docker() -> bool:
-    """Returns whether a Docker engine responds, or all programs that start one are installed."""
+    """Returns whether a Docker engine responds, or the programs needed to start an engine are installed."""
     if shutil.which("docker") is None:
         return False
     if all(map(shutil.which, ("dockerd", "docker-compose", "iptables", "debootstrap"))):

@@ -1,6 +1,6 @@
-"""Installs, downloads and builds peers before the tests start, so that no test shares its cores with a compiler.
+"""Installs, downloads and builds the third-party programs before the tests start, so that no build slows a test.
 
-`python -m integration.peers.prefetch [NAME...]` provides the named groups of peers, or all of them.
+`python -m integration.peers.prefetch [NAME...]` provides the named groups of programs, or all groups.
 """
 
 from __future__ import annotations
@@ -97,7 +97,10 @@ GROUPS = {
 
 
 def main(names: Sequence[str]) -> int:
-    """Returns the exit status. A missing peer is an error where CI=true; elsewhere its tests are skipped."""
+    """Provides the named groups of programs, and returns the exit status.
+
+    A missing program is an error where CI=true. Elsewhere the tests that need the program are skipped.
+    """
     if unknown := [name for name in names if name not in GROUPS]:
         raise SystemExit(f"unknown group of peers {unknown[0]!r}; the groups are {', '.join(GROUPS)}")
     groups = [GROUPS[name] for name in names or GROUPS]

@@ -49,8 +49,9 @@ def _own_ports() -> Iterator[int]:
 def free_port() -> int:
     """Returns a loopback port that is free now and is not returned again for a long time.
 
-    Its server may start later, or be stopped and restarted. The port is outside the kernel's ephemeral range. Otherwise
-    a client that retries a stopped server could get that same port, connect to itself and block the restart.
+    So a server may start on the port later, or be stopped and restarted. The port is outside the kernel's ephemeral
+    range. Otherwise a client that retries a stopped server could get that same port, connect to itself and block the
+    restart.
     """
     for port in itertools.islice(_own_ports(), 100):
         with socket.socket() as probe:

@@ -34,7 +34,7 @@ SETTINGS: Final = {
 class QuorumMember(ZooKeeperServer):
     """One server with its zoo.cfg and its myid. `members` are the `server.N` lines, the same for all."""
 
-    start_timeout_s = 120.0  # All start at once, and a Java ensemble on a busy machine takes its time.
+    start_timeout_s = 120.0  # All members start at once, and a Java ensemble on a busy machine starts slowly.
 
     def __init__(
         self, folder: Path, server_id: int, members: Sequence[str], settings: Mapping[str, str], port: int | None = None

@@ -10,7 +10,10 @@ from typing import NoReturn
 import pytest
 
 NO_PEERS_VARIABLE = "ZKBRIDGE_TEST_NO_PEERS"
-"""Set for the parts of a tier that declare no peers: they must pass on a machine that has only Python."""
+"""If this environment variable is set, tests may use no third-party program.
+
+It is set for the suites that must pass on a machine that has only Python.
+"""
 
 
 def _check_peers_allowed() -> None:

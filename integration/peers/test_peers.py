@@ -33,7 +33,7 @@ def test_the_target_stops_on_sigterm_and_starts_again_on_its_data(server: ZooKee
 
 
 def test_ports_are_unique_within_and_across_processes() -> None:
-    """A port's server may be stopped or not yet started when the next port is requested, also by another process."""
+    """A port must not be handed out twice, even while its server is not listening, and even by another process."""
     ports = {free_port() for _ in range(1000)}
     assert len(ports) == 1000
     script = "from integration.peers.process import free_port; print(*(free_port() for _ in range(1000)))"
@@ -44,13 +44,13 @@ def test_ports_are_unique_within_and_across_processes() -> None:
 
 
 def test_a_port_that_a_module_took_at_its_import_is_never_given_again() -> None:
-    """The module's tests may run an hour later, when this process has cycled through all its other ports."""
+    """A module's tests may run an hour after its import, when `free_port` has cycled through all other ports."""
     once_round = len(range(*SERVER_PORTS, PORT_LANES))
     assert PORT_OF_THE_MODULE not in {free_port() for _ in range(once_round)}
 
 
 def test_make_installs_every_program_that_a_test_asks_for() -> None:
-    """As root, on a machine that has only Python, make and git, the tiers must install everything else."""
+    """Run as root on a machine with only Python, make and git, the test targets must install every other program."""
     root = Path(__file__).parents[2]
     asked = {
         name

@@ -1,4 +1,4 @@
-"""Certificates for a ZooKeeper server, real or ours, and for its clients: the same files and keys for both."""
+"""Creates TLS certificates for a server and its clients. ZooKeeper and zkbridge use the same files and settings."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Stores:
         }
 
     def context(self, pair: Pair | None) -> ssl.SSLContext:
-        """Returns a client's TLS context, which presents `pair` if given."""
+        """Returns a client's TLS context. If `pair` is given, the client authenticates with that certificate."""
         context = ssl.create_default_context(cafile=self.authority.ca_file)
         if pair is not None:
             context.load_cert_chain(pair.cert_file, pair.key_file)

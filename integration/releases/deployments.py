@@ -15,12 +15,12 @@ from tests.waiting import wait_until
 ARCHIVES = Path(__file__).parent / "data"
 START_S = 120
 LOCK_PORT, PEER_PORT, ELECTION_PORT = 11790, 11791, 11792
-"""These ports are below the range of `free_port` and below the kernel's ephemeral range."""
+"""Fixed ports, below the range of `free_port` and below the kernel's ephemeral range."""
 
 
 @dataclass(frozen=True)
 class Deployment:
-    """The setup that wrote one archive. `ending` is `term` (SIGTERM) or `kill` (SIGKILL)."""
+    """Describes the servers that wrote one archived data directory. `ending` is how they ended: `term` or `kill`."""
 
     release: str
     command: str
@@ -42,7 +42,7 @@ class Deployment:
 
 
 class Server:
-    """One member, with its data in `folder/mN`. Its client ports are new at each start; its peer address is stored."""
+    """One server, with its data in `folder/mN`. Its client ports change at each start; its peer address is fixed."""
 
     def __init__(self, deployment: Deployment, number: int, python: Sequence[str], folder: Path) -> None:
         self.data_dir = folder / f"m{number}"
@@ -93,13 +93,13 @@ class Server:
 
 
 def peer_host(number: int) -> str:
-    """Returns a member's fixed loopback address. The data directory stores it, so a test cannot choose another."""
+    """Returns a member's loopback address. The address is fixed, because the archived data directory contains it."""
     return f"127.79.0.{number}"
 
 
 @contextmanager
 def _peer_addresses_reserved() -> Iterator[None]:
-    """Waits until no other process, such as another pytest worker, runs an ensemble on the stored addresses."""
+    """Takes a lock on the fixed peer addresses, so that only one test process at a time runs an archived ensemble."""
     with socket.socket() as lock:
 
         def is_locked() -> bool:

@@ -1,4 +1,4 @@
-"""Writes, reads and exercises the etcd keys, history, leases and users that each archive holds.
+"""Writes, reads and checks the etcd keys, history, leases and users in the data directories archived from releases.
 
 The client uses JSON over HTTP, so that the build under test never decodes its own responses.
 """
@@ -37,7 +37,7 @@ def is_healthy(port):
 
 
 class Gateway:
-    """Calls the JSON gateway, as a user whose password is `NAME-secret` if one is named."""
+    """A client of etcd's JSON gateway. If it is given a user name, it logs in with the password `NAME-secret`."""
 
     def __init__(self, port, user=""):
         self.port = port
@@ -47,7 +47,7 @@ class Gateway:
             self.token = self.call("auth/authenticate", name=user, password=f"{user}-secret")["token"]
 
     def call(self, path, **fields):
-        """Returns the response without its header, which is kept in `header`. Raises Refused."""
+        """Sends a request. Saves the response's header in `self.header`, and returns the rest. Raises Refused."""
         status, text = request(self.port, "POST", f"/v3/{path}", json.dumps(fields), self.token)
         if status != 200:
             raise Refused(text)
@@ -62,7 +62,10 @@ class Gateway:
 
 
 def write_keys(port):
-    """Returns the revisions that can still be read. The one before the first is compacted."""
+    """Writes keys, leases and users, and enables authentication.
+
+    Returns revisions at which the keys can be read. The history before the first of these revisions is compacted.
+    """
     etcd = Gateway(port)
     etcd.put(b"k/compacted", b"0")
     revisions = [etcd.put(b"k/history", b"%d" % number) for number in range(3)]
@@ -102,7 +105,7 @@ def read_keys(port, revisions):
 
 
 def exercise_keys(port, revisions):
-    """Checks the stored state that no read shows. This changes the keys."""
+    """Checks the parts of the restored state that reads alone cannot show. The checks modify the keys."""
     root, ann = Gateway(port, "root"), Gateway(port, "ann")
     with pytest.raises(Refused, match="compacted"):
         root.call("kv/range", revision=revisions[0] - 1, **ALL_KEYS)

@@ -1,4 +1,4 @@
-"""Writes, reads and exercises the znodes and sessions that each zkbridge archive holds."""
+"""Writes, reads and checks the znodes and sessions in the data directories archived from zkbridge releases."""
 
 import base64
 import hashlib
@@ -101,7 +101,7 @@ def resumed(port, session):
 
 
 def exercise_tree(port, tree, sessions):
-    """Checks the stored state that no read shows. This changes the tree."""
+    """Checks the parts of the restored state that reads alone cannot show. The checks modify the znodes."""
     client, owner = connected(port), connected(port, OWNER)
     assert client.error(wire.GET_DATA, path_watch("/acl/digest")) == NO_AUTH
     assert owner.get_data("/acl/digest")[0] == b"private"

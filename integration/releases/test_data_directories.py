@@ -1,6 +1,6 @@
-"""Data directories that releases wrote open in the build under test, with all of their content.
+"""Tests that the current build opens the data directories of earlier releases, with all of their content.
 
-`write_archives` makes the archives. An archive is never written again or removed.
+`write_archives` archives those directories. An archive is never written again or removed.
 """
 
 import json
@@ -23,15 +23,17 @@ DEPLOYMENTS = [Deployment.of_archive(path) for path in sorted(ARCHIVES.glob("*.t
 
 
 def unpack(deployment, folder):
-    """Returns what the release answered before it ended."""
+    """Extracts an archived data directory into `folder`. Returns the content that the release reported for it."""
     with tarfile.open(deployment.archive) as archive:
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # Python has it from 3.11.4 on.
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # Python has this filter since 3.11.4.
         archive.extractall(folder)
     return json.loads((folder / "expected.json").read_text())
 
 
 def stored_part(tree):
-    """Leaves out the mtime of /zookeeper/config, which is the time of the member's start until the first reconfig."""
+    """Returns the tree without the mtime of /zookeeper/config. Until the first reconfig, that is the server's start
+    time.
+    """
     config = tree["/zookeeper/config"]
     return tree | {"/zookeeper/config": config | {"stat": config["stat"] | {"mtime": None}}}
 
@@ -52,7 +54,7 @@ def test_the_data_of_a_release_is_served_and_can_be_changed(deployment, tmp_path
 
 @pytest.mark.parametrize("deployment", DEPLOYMENTS, ids=lambda deployment: deployment.name)
 def test_the_archives_cover_both_the_log_and_the_store(deployment, tmp_path):
-    """After kill -9 content must come from the log; after SIGTERM it must come from the store."""
+    """An archive made after kill -9 must have WAL entries left to replay. An archive made after SIGTERM must not."""
     unpack(deployment, tmp_path)
     parts = open_parts(MemberConfig(tmp_path / "m1", segment_bytes=1 << 20), None, None)
     unapplied_count = parts.log.last_index() - read_applied_index(parts.engine)
@@ -62,7 +64,7 @@ def test_the_archives_cover_both_the_log_and_the_store(deployment, tmp_path):
 
 
 def test_an_archive_has_the_formats_that_are_written_now():
-    """A commit that introduces a format must add its archives."""
+    """A commit that introduces a storage format must also add archived data directories in that format."""
     formats = set()
     for deployment in DEPLOYMENTS:
         with tarfile.open(deployment.archive) as archive:

@@ -1,6 +1,6 @@
-"""Programs written against a release print what they printed there, on the build under test.
+"""Tests that programs written against an earlier release print the same output on the current build.
 
-Each `programs/NAME.out` is the output of `programs/NAME.py` on the release that its docstring names.
+Each `programs/NAME.out` is the output of `programs/NAME.py` on the release that is given in the program's docstring.
 """
 
 import re
@@ -19,7 +19,7 @@ def run(*arguments):
 
 
 def deprecations_of(name, data_dir):
-    """Checks the program's output. Returns the subjects of the warnings that point at the program."""
+    """Runs a program and checks its output. Returns the deprecated names for which the program got a warning."""
     done = run(str(PROGRAMS / f"{name}.py"), str(data_dir))
     assert done.stdout == (PROGRAMS / f"{name}.out").read_text()
     return re.findall(rf"{name}\.py:\d+: DeprecationWarning: (\S+)", done.stderr)

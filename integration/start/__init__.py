@@ -1,1 +1,1 @@
-"""Tests both commands as processes: their imports, output, startup errors and reactions to signals and closed pipes."""
+"""Tests `zkbridge` and `etcdcore` as processes: imports, output, startup errors, signals and closed pipes."""

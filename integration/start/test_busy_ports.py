@@ -1,4 +1,4 @@
-"""The error for a busy port names the zkbridge setting that selects another one."""
+"""Tests that the error for a port in use mentions the zkbridge setting that changes that port."""
 
 import socket
 import subprocess

@@ -1,4 +1,4 @@
-"""etcdcore enforces each flag that requests a certificate check, or refuses to start."""
+"""Tests that etcdcore makes every certificate check that a flag requests, or else refuses to start."""
 
 import ssl
 import subprocess

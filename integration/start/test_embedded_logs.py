@@ -1,4 +1,4 @@
-"""A program that embeds a server keeps its standard output and its logging set-up."""
+"""Tests that an embedded server leaves the host program's standard output and logging configuration alone."""
 
 import json
 import re

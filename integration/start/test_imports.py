@@ -1,4 +1,4 @@
-"""A server imports each heavy library only when it needs it, because imports dominate the startup time."""
+"""Tests that a server imports large libraries only when they are needed, because imports dominate its startup."""
 
 import re
 import signal

@@ -1,4 +1,4 @@
-"""A server starts under a limit on its address space, and keeps its files private under any umask."""
+"""Tests that a server starts under a limit on its address space, and keeps its files private under any umask."""
 
 from __future__ import annotations
 

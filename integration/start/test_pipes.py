@@ -1,4 +1,4 @@
-"""A closed output pipe or an interrupt ends a command without a traceback."""
+"""Tests that a closed output pipe or an interrupt ends a command without a traceback."""
 
 import os
 import re
@@ -48,7 +48,7 @@ def test_a_command_whose_output_pipe_is_closed_prints_no_traceback(words: str, t
 
 @pytest.mark.parametrize("stream", ["stdout", "stderr"])
 def test_a_server_whose_log_pipe_is_closed_ends_without_a_traceback(stream: str, tmp_path: Path) -> None:
-    """Like etcd, the server exits at the first log line that it cannot write to a closed pipe."""
+    """Like etcd, the server exits the first time that it fails to write a log line to the closed pipe."""
     url = f"http://127.0.0.1:{free_port()}"
     flags = ["--data-dir", f"{tmp_path}/d", "--listen-client-urls", url, "--advertise-client-urls", url]
     flags += ["--listen-peer-urls", f"http://127.0.0.1:{free_port()}", "--log-outputs", stream]
@@ -92,7 +92,10 @@ def _is_listening(port: int) -> bool:
 
 @pytest.mark.parametrize(("command", "status"), [("etcdcore serve", -signal.SIGTERM), ("zkbridge serve", 0)])
 def test_a_log_on_a_full_disk_does_not_end_a_server(command: str, status: int, tmp_path: Path) -> None:
-    """The log may share a disk that the data has filled. Like etcd, etcdcore exits by the signal that stopped it."""
+    """The text log may be on the same full disk as the data.
+
+    The expected statuses differ, because etcdcore, like etcd, ends by raising the signal that stopped it.
+    """
     port, peer_port = free_port(), free_port()
     flags = ["--client-addr", f"127.0.0.1:{port}"]
     if command == "etcdcore serve":

@@ -1,4 +1,7 @@
-"""Plants a canary in each secret, from each source, and searches everything that the two programs show for it."""
+"""Tests that zkbridge and etcdcore never reveal a secret.
+
+The tests put a marker string (CANARY) into each secret setting, and search all output for the marker.
+"""
 
 import json
 import os
@@ -27,7 +30,7 @@ from zkbridge.config.table.zoo_keys import KEYS, find_key
 
 CANARY = "c4n4ry"
 SECRET = f"u:{CANARY}"
-"""The canary in the form of a super digest."""
+"""The marker string in the `user:digest` form of ZooKeeper's superDigest setting."""
 SECRET_KEYS = [key.name for key in KEYS if key.is_secret]
 SECRET_FLAGS = [flag for flag in FLAGS if flag.is_secret]
 UNKNOWN_KEYS = ["ldap.bindPassword", "vault.token", "ssl.keyStore.pasword", "ssl.keyStore.passwrod", "s3.secretKey"]

@@ -1,4 +1,4 @@
-"""Any id that ZooKeeper accepts in `myid` makes a working member."""
+"""Tests that a zkbridge server works with any id that ZooKeeper accepts in `myid`."""
 
 from contextlib import ExitStack
 

@@ -1,4 +1,4 @@
-"""A wall clock that is set back does not change the uptime."""
+"""Tests that setting the wall clock back does not change the uptime that a server reports."""
 
 from integration.peers.build import our_python
 from integration.peers.process import ChildProcess, ask_four_letters, free_port

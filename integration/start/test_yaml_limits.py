@@ -1,4 +1,4 @@
-"""A configuration file cannot hang etcdcore's start or exhaust its memory."""
+"""Tests that a YAML configuration file cannot hang etcdcore's start or exhaust its memory."""
 
 import subprocess
 

@@ -47,7 +47,7 @@ def converse(server: ZooKeeperServer, folder: Path) -> Conversation:
 
 @pytest.fixture(scope="module")
 def both(tmp_path_factory: pytest.TempPathFactory) -> tuple[Conversation, Conversation]:
-    """The conversation with ZooKeeper and the one with the target under test."""
+    """The output of the zkCli script on the real ZooKeeper and on the server under test."""
     folder = tmp_path_factory.mktemp("zkcli")
     servers = [RealZooKeeper(folder / "zookeeper", SETTINGS), target_class()(folder / "target", SETTINGS)]
     with ThreadPoolExecutor(2) as pool:

@@ -70,7 +70,7 @@ class ZkCli:
         self.command = [*java, "org.apache.zookeeper.ZooKeeperMain", "-server", address]
 
     def converse(self, commands: Sequence[str], last_event: str = "") -> Transcript:
-        """Feeds the commands to one zkCli. Its input stays open until it has printed `last_event` or has exited."""
+        """Feeds the commands to one zkCli. Keeps its input open until zkCli prints `last_event` or exits."""
         typed = "".join(f"{line}\nls /==={number}===\n" for number, line in enumerate(commands))
         rest = self._run([], typed, last_event)[1]
         events = events_of(rest, commands)
@@ -119,10 +119,11 @@ def _read(output: IO[bytes]) -> bytes:
 
 
 def events_of(printed: str, commands: Sequence[str]) -> list[str]:
-    """Returns the printed events in order, without those that a client generates when it closes.
+    """Returns the events that zkCli printed, in order, without the events that depend on timing.
 
-    Those are `Closed` and sometimes a `Disconnected` before it, which appears if the client sees the server's close
-    first (ZooKeeper ClientCnxn.SendThread.run). One `Disconnected` is dropped for each closing command before it.
+    When a client closes, it prints `Closed`. It prints `Disconnected` before that if it sees the server's close first
+    (ZooKeeper ClientCnxn.SendThread.run). `Closed` is dropped, and so is one `Disconnected` for each earlier command
+    that closes a session.
 
     The server closes the connection after a refused `addauth`. If the next command is in flight, a TCP reset can
     discard the unread reply, and the client reconnects and is refused again. Such reconnections before `AuthFailed` are

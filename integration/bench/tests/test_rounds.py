@@ -12,7 +12,7 @@ from integration.peers.servers import Bridge
 
 
 def test_every_other_round_reverses_the_order_of_the_servers(tmp_path: Path) -> None:
-    """In a fixed order, the same server would always be slowed by its predecessor's unflushed writes."""
+    """In a fixed order, one server would always be slowed by the unflushed writes of the server before it."""
     with Bridge(tmp_path / "bridge") as bridge:
         targets = [word for name in "abc" for word in ("-targets", f"{name}={bridge.address}")]
         arguments = [

@@ -1,4 +1,4 @@
-"""Runs one container of our image with `docker run`, to test how it treats its environment and command."""
+"""Runs one container of our image with `docker run`, to test how the image handles variables and arguments."""
 
 from __future__ import annotations
 

@@ -51,14 +51,17 @@ BUILD_TIMEOUT_S = 1500
 
 @dataclass(frozen=True, slots=True)
 class StandIn:
-    """The recipe of a stand-in image: its Dockerfile's folder, its base image, and cached files for its context."""
+    """Describes how to build a local substitute for a public image: Dockerfile folder, base image and cached files."""
 
     folder: Path
     base: str | None
     files: Callable[[], Mapping[str, Path]]
 
     def digest(self) -> str:
-        """Returns a hash that changes when the image must be rebuilt. The names of cached files hold their versions."""
+        """Returns a hash that changes when the image must be rebuilt.
+
+        Cached files are hashed by name, because their names contain their versions.
+        """
         digest = hashlib.sha256()
         for path in sorted(self.folder.iterdir()):
             digest.update(path.name.encode() + path.read_bytes())
@@ -143,7 +146,7 @@ def provide(engine: Engine, image: str) -> str:
 
 
 def _is_present(engine: Engine, image: str, digest: str | None = None) -> bool:
-    """Returns whether the engine has the public image, or a stand-in that is up to date."""
+    """Returns whether Docker has the public image, or an up-to-date substitute that the tests built."""
     found = engine.run("image", "inspect", "--format", f'{{{{index .Config.Labels "{LABEL}"}}}}', image)
     built_from = found.stdout.strip()
     return found.returncode == 0 and (digest is None or built_from in ("", "<no value>", digest))

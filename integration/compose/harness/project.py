@@ -29,7 +29,7 @@ LABEL = "com.docker.compose.project"
 
 
 class Project:
-    """A compose project made of one or more files. `environment` holds the values of their variables."""
+    """A compose project made of one or more files. `environment` holds the values of the variables in those files."""
 
     def __init__(self, engine: Engine, files: Sequence[Path], name: str, environment: Mapping[str, str]) -> None:
         self.engine = engine
@@ -50,7 +50,7 @@ class Project:
 
     @property
     def network(self) -> str:
-        """The network that its services share."""
+        """The name of the Docker network that the project's services share."""
         return f"{self.name}_default"
 
     def up(self, *services: str) -> None:

@@ -316,7 +316,7 @@ class RawClient(FrameSocket):
         return reply.cursor
 
     def take_events(self) -> list[Event]:
-        """Returns and clears `events`, after a ping has flushed the notifications that the server had queued."""
+        """Returns and clears `events`. Pings first, so that all notifications queued on the server have arrived."""
         self.call(wire.PING, xid=wire.XID_PING)
         events, self.events = self.events, []
         return events

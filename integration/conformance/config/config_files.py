@@ -1,4 +1,4 @@
-"""Writes configuration files, starts zkbridge or ZooKeeper on them, and runs ZooKeeper's parser on them."""
+"""Writes zoo.cfg files, and passes them to zkbridge, to ZooKeeper or to ZooKeeper's configuration parser."""
 
 from __future__ import annotations
 

@@ -104,7 +104,7 @@ def test_a_file_with_one_server_line_starts_a_standalone_server_or_a_single_lead
 
 @pytest.mark.parametrize("kind", ["bridge", "zookeeper"])
 def test_an_empty_whitelist_allows_only_srvr(kind: str, tmp_path: Path) -> None:
-    """Even `isro` is refused, which clients send to find a server in read-only mode."""
+    """The server refuses even `isro`, the word that clients send to find out whether a server is read-only."""
     config = ConfigFile("dataDir={data}\nclientPort={port}\nadmin.enableServer=false\n4lw.commands.whitelist=\n")
     with Started(kind, Written(config, tmp_path)) as server:
         for word in sorted(ALL_WORDS - {"srvr"}):

@@ -36,7 +36,7 @@ def guarded(kind: str, tmp_path: Path) -> Iterator[Started]:
 
 
 def test_enforced_authentication_disconnects_clients_without_an_identity(guarded: Started) -> None:
-    """The session still opens, but even a ping is refused, and requests pipelined after it are dropped."""
+    """The session still opens. The server then refuses even a ping, and drops the requests pipelined after the ping."""
     port = guarded.written.port
     for opcode, body in ((wire.PING, b""), (wire.EXISTS, path_watch("/")), (wire.CLOSE_SESSION, b"")):
         client = RawClient(port)
@@ -110,7 +110,7 @@ def test_digests_use_the_configured_algorithm(kind: str, tmp_path: Path) -> None
 
 @pytest.mark.parametrize(("line", "limit"), [("maxClientCnxns=2", 2), ("maxClientCnxns=-1", None), ("maxCnxns=0x2", 2)])
 def test_the_configured_connection_limit_applies(kind: str, line: str, limit: int | None, tmp_path: Path) -> None:
-    """A negative limit means none. Clients connect one by one, since ZooKeeper counts a connection with a delay."""
+    """A negative value means no limit. Clients connect one by one, because ZooKeeper counts a new connection late."""
     with Started(kind, Written(ConfigFile(f"{BASE}{line}\n"), tmp_path)) as server:
         clients: list[RawClient] = []
         served = 0

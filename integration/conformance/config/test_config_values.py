@@ -1,7 +1,7 @@
 """Checks that zkbridge accepts the same zoo.cfg values as ZooKeeper's parser, except for `_is_accepted_only_here`.
 
-Only `QuorumPeerConfig.parse` runs here, in one JVM. The parser does not validate values that become system properties.
-The other tests in this folder compare those on a running server.
+The tests run only `QuorumPeerConfig.parse`, in one JVM. That parser does not validate values that become system
+properties, so the other tests in this folder compare such values on a running server.
 """
 
 from __future__ import annotations
@@ -82,7 +82,10 @@ LENIENT = (
 
 
 def _is_accepted_only_here(text: str) -> bool:
-    """Returns True for a file that ZooKeeper refuses and we accept because a release did (docs/differences.md)."""
+    """Returns True for a file that ZooKeeper refuses but zkbridge accepts, to stay compatible with its own releases.
+
+    docs/differences.md lists these cases.
+    """
     name, _, value = text.removeprefix(BASE).strip().partition("=")
     key = find_key(name)
     if key is None or "\n" in value:
@@ -125,7 +128,7 @@ CLIENT_SIDE = re.compile(
 
 
 def test_every_property_that_zookeepers_server_reads_is_in_the_table() -> None:
-    """The property names are extracted from the string constants of ZooKeeper's class files."""
+    """zkbridge must know every system property whose name is a string constant in ZooKeeper's server classes."""
     jars = maven.install_jars("zookeeper", ZOOKEEPER_JARS)
     (jar,) = [path for path in jars.iterdir() if path.name == f"zookeeper-{ZOOKEEPER_VERSION}.jar"]
     names: set[str] = set()

@@ -1,6 +1,7 @@
-"""The precedence and the splitting of JVM flags, on a real JVM with ZooKeeper's parser, and their effect on clients.
+"""Tests how JVM flags are split, which flag takes precedence, and how the flags affect clients.
 
-ZooKeeper's jar has no scripts. LAUNCHER does with the flags what bin/zkEnv.sh and bin/zkServer.sh do.
+The reference is a real JVM that runs ZooKeeper's parser. ZooKeeper's jar has no start scripts, so LAUNCHER imitates how
+bin/zkEnv.sh and bin/zkServer.sh handle the flags.
 """
 
 import os

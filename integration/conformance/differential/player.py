@@ -21,7 +21,7 @@ HUGE_ZXID = 2**62
 SYNC_XID = 2**30
 """An xid that no client of a script reaches."""
 MEMBERS = re.compile(r"'server\.1=[^(]*\((\d+) bytes, crc [0-9a-f]+\)")
-"""Matches the data of /zookeeper/config, which is masked: two ensembles differ in their five-digit ports."""
+"""Matches the data of /zookeeper/config. That data is masked, because the two ensembles use different ports."""
 UNIMPLEMENTED, AUTH_FAILED = -6, -115
 SYSTEM_PATHS = (b"/", b"/zookeeper", b"/zookeeper/config", b"/zookeeper/quota")
 
@@ -74,9 +74,9 @@ class Client:
 
 
 class Player:
-    """Plays scripts on one server, or on an ensemble with the clients spread over its members.
+    """Sends scripted requests to one server, or to an ensemble with the clients spread over its members.
 
-    The labels of sessions and zxids carry over from one script to the next.
+    The transcript shows session ids and zxids as labels, such as S0 and z1. The labels stay the same across scripts.
     """
 
     def __init__(self, *ports: int) -> None:
@@ -89,7 +89,11 @@ class Player:
         self.step_number = 0
 
     def play(self, script: Sequence[Step]) -> list[Entry]:
-        """Plays a script, empties the tree, and returns the transcript, whose order depends only on the replies."""
+        """Sends a script's requests, deletes the znodes that it created, and returns the transcript of what clients
+        received.
+
+        The order of the transcript depends only on the replies, not on timing.
+        """
         self.entries = []
         for number, step in enumerate(script):
             self.step_number = number
@@ -184,8 +188,8 @@ class Player:
     def _steal(self, client: Client, client_name: str, step: Step, password: bytes | None = None) -> None:
         """Resumes the session on a second connection while the first is still open.
 
-        The protocol tests check that the server closes the first one. It is not compared here, because ZooKeeper leaves
-        both open if it processes the close of an older connection late.
+        The transcript omits whether the server closes the first connection, because ZooKeeper leaves both open if it
+        processes the close of an older connection late. The protocol tests check that behaviour instead.
         """
         old = client.socket
         attached = self._handshake(client, client_name, step, password)
@@ -195,7 +199,7 @@ class Player:
             client.drop()
 
     def _future(self, client_name: str, step: Step) -> None:
-        """Connects with a zxid that is ahead of the server's, which must close without a reply."""
+        """Sends a handshake whose last zxid is ahead of the server's. The server must disconnect without a reply."""
         visitor = Client(self.port)
         visitor.last_zxid = HUGE_ZXID
         self._handshake(visitor, f"{client_name}-future", step)

@@ -47,7 +47,7 @@ def show(value: bytes | None) -> str:
 
 
 def show_header_zxid(zxid: int) -> str:
-    """Formats any positive zxid as "+". The value is not comparable, because ZooKeeper counts failed writes too."""
+    """Formats any positive zxid as "+". The servers' zxids differ, because ZooKeeper gives failed writes a zxid too."""
     return "+" if zxid > 0 else str(zxid)
 
 

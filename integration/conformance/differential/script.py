@@ -45,7 +45,7 @@ class ZxidSource(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """One request. If it has a zxid source, the player prepends that zxid to the body."""
+    """One scripted request. If it has a `ZxidSource`, the zxid is prepended to the body when the request is sent."""
 
     opcode: int
     body: bytes
@@ -57,7 +57,7 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One action of one connection. The other connections collect their events after it."""
+    """One action of one connection in a script. After the action, the other connections read their watch events."""
 
     connection: int
     kind: StepKind
@@ -321,7 +321,7 @@ class ScriptMaker:
         flags = self.random.choice([5, 5, 5, 6, 6, 0, 1, 4, 7])
         ttl = self.random.choice([1 << 39, 1 << 30, 3600000, 3600000, 0, -1, -2, 1 << 40, (1 << 40) - 1, 1 << 62])
         if flags not in (5, 6):
-            # A plain mode with a negative ttl passes ZooKeeper's check and then kills the whole server while applying.
+            # A non-TTL create mode with a negative ttl passes ZooKeeper's validation, and then crashes ZooKeeper.
             ttl = max(ttl, 0)
         path, data, acl = self.sequential_path(flags), self.data(), self.acl()
         body = buffer(path) + buffer(data) + acl_vector(acl) + i32(flags) + i64(ttl)
@@ -400,7 +400,7 @@ class ScriptMaker:
         return [self.path() for _ in range(self.random.randrange(4))]
 
     def set_watches(self) -> Request:
-        """Returns a setWatches or setWatches2. The player fills in its zxid."""
+        """Returns a setWatches or setWatches2 request. Its zxid is filled in when the request is sent."""
         opcode = self.random.choice([wire.SET_WATCHES, wire.SET_WATCHES2, wire.SET_WATCHES2])
         lists = [self.watch_paths() for _ in range(3 if opcode == wire.SET_WATCHES else 5)]
         body = b"".join(vector(None if paths is None else [buffer(path) for path in paths]) for paths in lists)
@@ -464,12 +464,12 @@ class ScriptMaker:
         return Request(whole.opcode, whole.body[:size], f"{whole.text} truncated to {size} bytes")
 
     def auth(self) -> Request:
-        """Returns an auth packet. It gets a step of its own, because its reply may overtake other replies."""
+        """Returns an auth packet. The packet is never pipelined, because its reply may overtake other replies."""
         scheme, payload = self.random.choice(AUTHS if self.random.random() < 0.9 else FAILING_AUTHS)
         body = i32(0) + buffer(scheme) + buffer(payload)
         return Request(wire.AUTH, body, f"auth({scheme!r}, {payload!r})", self.random.choice([wire.XID_AUTH, None]))
 
     def unknown(self) -> Request:
-        """Returns an unknown opcode or a check outside a multi. The server replies and then closes."""
+        """Returns a request with an unknown opcode, or a check outside a multi. The server replies and disconnects."""
         opcode = self.random.choice(UNKNOWN_OPCODES)
         return Request(opcode, buffer(b"/a") + flag(False), f"opcode {opcode}")

@@ -28,7 +28,7 @@ SETTINGS = {"DigestAuthenticationProvider.superDigest": SUPER_DIGEST, "znode.con
 
 @dataclass(frozen=True, slots=True)
 class Variant:
-    """A configuration of both servers, and its share of the operations."""
+    """A configuration for both servers, and the share of the test's operations that run with that configuration."""
 
     name: str
     settings: dict[str, str]
@@ -62,7 +62,7 @@ def first_difference(script: Sequence[Step], real: Sequence[Entry], ours: Sequen
 
 
 def request_of(script: Sequence[Step], entry: Entry) -> str:
-    """Returns the text of the request that an entry answers. An event has no request."""
+    """Returns the text of the request whose reply is this transcript entry. A watch event has no request."""
     number = entry.text.split(" ", 1)[0]
     if entry.step >= len(script) or not number.isdigit() or int(number) >= len(script[entry.step].requests):
         return "nothing in particular"

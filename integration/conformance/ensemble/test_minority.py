@@ -25,7 +25,7 @@ READ_ONLY = {
 def test_a_server_that_starts_in_a_minority_serves_readers(
     kind: type[QuorumMember], count: int, started: int, tmp_path: Path
 ) -> None:
-    """It accepts writes once a majority is up. Source: ZooKeeper QuorumPeer.run, ReadOnlyZooKeeperServer."""
+    """The server accepts writes once a majority is up. Source: ZooKeeper QuorumPeer.run, ReadOnlyZooKeeperServer."""
     quorum = Quorum(kind, tmp_path, count, settings=READ_ONLY)
     with quorum:
         client = KazooClient(quorum.members[0].address)

@@ -110,7 +110,7 @@ def check_observer_session(quorum: Quorum) -> None:
 
 
 def check_reconfig(quorum: Quorum) -> None:
-    """Checks each refusal of `reconfig`, and that a change notifies a client of another server."""
+    """Checks each error that `reconfig` can return, and that a successful reconfig notifies another server's client."""
     anonymous, operator = KazooClient(quorum.members[0].address), KazooClient(quorum.members[1].address)
     for client in (anonymous, operator):
         client.start(timeout=60)

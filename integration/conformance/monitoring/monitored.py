@@ -115,7 +115,7 @@ def both_after_workload(folder: Path, with_metrics: bool) -> Iterator[tuple[Moni
 
 
 def run_workload(server: Monitored) -> RawClient:
-    """Runs reads and writes in two namespaces, with errors and all kinds of events. The sessions stay open."""
+    """Runs reads and writes below two top-level znodes, with errors and all kinds of events. The sessions stay open."""
     client, other = RawClient(server.server.port), RawClient(server.server.port)
     for each in (client, other):
         each.connect(timeout_ms=SESSION_TIMEOUT_MS)

@@ -60,7 +60,10 @@ def both(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Monitored, 
 
 
 def shape_of(value: Any) -> Any:
-    """Replaces each scalar of a JSON value by its type. Similar elements are reduced to one."""
+    """Replaces each scalar of a JSON value by the name of its type.
+
+    Keeps only the first element of a list, and merges the entries whose keys match DATA_KEYS.
+    """
     if isinstance(value, dict):
         shapes: dict[str, Any] = {}
         for key, element in value.items():
@@ -111,7 +114,7 @@ def test_responses_are_formatted_like_zookeepers(both: tuple[Monitored, Monitore
 
 
 def mask_values(text: str) -> str:
-    """Masks all values and merges equal lines. Drops the empty lists that ZooKeeper keeps for former watches."""
+    """Masks all values and merges equal lines. Drops the empty lists that ZooKeeper shows for ended watches."""
     lines = re.sub(r'("/[^"]*"|"[\w.:-]+,? ?[^"]*"(?! :)|-?\d+(\.\d+)?)', "_", text).splitlines()
     return "\n".join(sorted({re.sub(r'"_"|"\d*_+"', "_", line).rstrip(",") for line in lines} - {"    _ : [ ]"}))
 
@@ -187,7 +190,7 @@ def test_status_and_headers_are_zookeepers(
 
 
 def test_a_get_command_refuses_post(both: tuple[Monitored, Monitored]) -> None:
-    """ZooKeeper differs: it fails with a NullPointerException."""
+    """ZooKeeper differs: a POST to such a command makes it fail with a NullPointerException."""
     ours, real = (server.admin("/commands/ruok", "POST") for server in both)
     assert (ours.status, real.status) == (405, 500)
 
@@ -213,7 +216,7 @@ def test_snapshot_requires_all_permissions_on_the_root(both: tuple[Monitored, Mo
 
 
 def test_metrics_have_zookeepers_names_and_kinds(both: tuple[Monitored, Monitored]) -> None:
-    """The only missing metrics are the JVM's and those that mntr lacks too."""
+    """zkbridge may lack only the JVM's metrics and the metrics that are also missing from its `mntr` output."""
     from integration.conformance.monitoring.test_monitoring import is_absent
 
     ours, real = (kinds_of(server.metrics().text) for server in both)
@@ -282,7 +285,7 @@ def test_srst_does_not_reset_prometheus_counters(both: tuple[Monitored, Monitore
 
 
 def test_a_prometheus_client_reads_the_page(both: tuple[Monitored, Monitored]) -> None:
-    """No sample occurs twice. Only ZooKeeper's page has a metric family that the parser sees twice."""
+    """No sample may occur twice. A metric family may be repeated on ZooKeeper's page, but not on zkbridge's."""
     for server in both:
         families = list(text_string_to_metric_families(server.metrics().text))
         samples = [(sample.name, *sorted(sample.labels.items())) for family in families for sample in family.samples]
@@ -325,7 +328,7 @@ def answers(port: int) -> bool:
 
 @pytest.fixture(scope="module")
 def leaders(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Monitored, Monitored]]:
-    """Both servers as leaders of a one-member ensemble (`standaloneEnabled=false` and one server line)."""
+    """A zkbridge and a ZooKeeper server, each the leader of its own one-member ensemble (`standaloneEnabled=false`)."""
     folder = tmp_path_factory.mktemp("leaders")
     settings = {"standaloneEnabled": "false", "initLimit": "5", "syncLimit": "2"}
     servers: list[Monitored] = []

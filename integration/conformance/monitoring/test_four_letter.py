@@ -172,7 +172,7 @@ def test_mntr_has_the_common_gauges(target: ZooKeeperServer, busy: RawClient) ->
 
 
 def test_mntr_has_the_counters_and_summaries_too(target: ZooKeeperServer, busy: RawClient) -> None:
-    """ZooKeeper has further ones, for request processors that zkbridge does not have."""
+    """Extra keys are allowed, because ZooKeeper also reports on request processors that zkbridge does not have."""
     keys = set(re.findall(r"^zk_(\w+)\t", ask_four_letters(target.port, "mntr"), re.MULTILINE))
     assert not (COUNTERS | {f"{field}_{name}" for field in FIELDS for name in SUMMARIES}) - keys
 

@@ -1,4 +1,7 @@
-"""Servers whose znode counters a test can set: ZooKeeper through AgedServer.java, zkbridge through its etcd port."""
+"""Servers on which a test can set a znode's version counters, to reach their overflow.
+
+ZooKeeper's counters are set through AgedServer.java, and zkbridge's through its etcd port.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ from zkbridge.keyspace.records import encode_children, encode_znode
 
 
 class AgedServer(ABC):
-    """A running server whose znode counters can be set to values that a test could not count up to."""
+    """A running server on which a test can set a znode's version counters to values too large to reach by writes."""
 
     port: int
 

@@ -30,7 +30,7 @@ SEQUENTIAL_CREATE = (wire.CREATE, create_body("/c/n-", flags=SEQUENTIAL))
     params=[pytest.param(kind, marks=pytest.mark.xdist_group(f"aged-{kind}")) for kind in KINDS],
 )
 def aged(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[AgedServer]:
-    """A server of each kind."""
+    """A server whose znode counters a test can set. Each test runs on zkbridge and on ZooKeeper."""
     server = KINDS[request.param](tmp_path_factory.mktemp("aged") / "server")
     yield server
     server.stop()
@@ -71,7 +71,11 @@ def test_sequence_numbers_wrap_around_within_a_multi(
 
 
 def test_a_counter_at_its_maximum_stays_there_and_creates_still_succeed(client: RawClient, aged: AgedServer) -> None:
-    """One difference is not checked: in ZooKeeper such a create does not advance the pzxid, which setWatches needs."""
+    """The pzxid is not checked, because the servers differ.
+
+    ZooKeeper stops advancing the parent's pzxid once the cversion is at its maximum. zkbridge still advances the pzxid,
+    because setWatches needs it.
+    """
     aged.age("/c", LAST)
     assert client.stat("/c").cversion == -2
     client.create("/c/plain")

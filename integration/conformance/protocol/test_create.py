@@ -177,14 +177,14 @@ def test_a_plain_create_with_the_container_flag_is_a_persistent_znode(connect: C
     client.create(f"{root}/c", flags=CONTAINER)
     client.create(f"{root}/c/x")
     client.delete(f"{root}/c/x")
-    time.sleep(0.5)  # several rounds of the reaper
+    time.sleep(0.5)  # The server checks for empty containers several times during this wait.
     assert client.exists(f"{root}/c")
 
 
 @pytest.mark.parametrize("flags", [0, EPHEMERAL])
 def test_create_container_makes_a_container_whatever_the_flag(client: RawClient, root: str, flags: int) -> None:
     client.ok(wire.CREATE_CONTAINER, create_body(f"{root}/c", flags=flags))
-    client.create(f"{root}/c/x")  # not an ephemeral: it may have children
+    client.create(f"{root}/c/x")  # A container is not an ephemeral, so it may have children.
     client.delete(f"{root}/c/x")
     wait_gone(client, f"{root}/c")
 

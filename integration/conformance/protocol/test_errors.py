@@ -37,7 +37,7 @@ CREATES = [wire.CREATE, wire.CREATE2, wire.CREATE_CONTAINER, wire.CREATE_TTL]
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A request and its expected error. `body` receives the path of the test's znode."""
+    """A request and its expected error. `body` encodes the request, given the path of the test's znode."""
 
     what: str
     opcode: int

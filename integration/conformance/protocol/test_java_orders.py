@@ -16,7 +16,10 @@ from zkbridge.tree.java_order import JavaHashSet, concurrent_order, id_hash
 SET_HISTORIES = 8_000
 ID_HISTORIES = 2_000
 NEW_CLONES = 19
-"""From this Java version on, the clone of a set that fills three quarters of a power of two has a smaller table."""
+"""The first Java version in which `HashSet.clone` allocates a smaller hash table for some sizes.
+
+Those sizes are three quarters of a power of two, such as 12 or 24.
+"""
 
 _ALPHABETS = ("0123456789", "abcdefghijklmnop/-_", "äßЖ中文", "😀😁🂡𐍈a")
 
@@ -29,7 +32,7 @@ def _name(source: random.Random) -> str:
 
 
 def _set_history(source: random.Random, clones_are_old: bool) -> tuple[list[str], list[str]]:
-    """Returns random set operations for the JVM, and the order that our implementation has after them."""
+    """Returns random HashSet operations for the JVM to run, and the iteration order that our code predicts."""
     names = [_name(source) for _ in range(source.choice((3, 10, 30, 200)))]
     items = JavaHashSet()
     steps: list[str] = []

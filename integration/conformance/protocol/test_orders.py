@@ -54,7 +54,7 @@ def test_the_end_of_a_session_deletes_in_the_order_of_a_hash_set(connect: Connec
 
 
 def test_the_deletion_order_depends_on_the_earlier_size_of_the_hash_table(connect: Connect, client: RawClient) -> None:
-    """The set grows to forty names, and is cloned when six are left."""
+    """The session's set of ephemerals grows to forty, and has only six left when the session closes."""
     owner = connect()
     client.create("/ot")
     for number in range(40):
@@ -72,7 +72,7 @@ def test_the_deletion_order_depends_on_the_earlier_size_of_the_hash_table(connec
 
 
 def test_the_ids_of_a_connection_come_in_the_order_of_a_concurrent_map(client: RawClient, root: str) -> None:
-    """The order shows in the stored expansion of an `auth` ACL and in whoAmI."""
+    """The order is visible in whoAmI, and in the ACL that the server stores for a create with the `auth` scheme."""
     users = ("eve", "u1", "carol", "u3", "alice")
     for user in users:
         client.add_auth("digest", f"{user}:{user}".encode())

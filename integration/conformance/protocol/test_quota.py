@@ -86,7 +86,7 @@ def usage(client: RawClient, path: str) -> str:
 
 
 def test_stats_follow_what_happens_below_the_path(strict: RawClient, enforcing: ZooKeeperServer) -> None:
-    """The znode itself and every type of znode count. Closing a session subtracts its ephemerals."""
+    """The usage includes the quota's own znode and znodes of every type. Closing a session subtracts its ephemerals."""
     client = strict
     client.create("/q", b"12345")
     client.create("/q/a", b"123")
@@ -254,7 +254,9 @@ def test_missing_stats_allow_writes_and_unparsable_stats_refuse_them(strict: Raw
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_usage_is_the_same_after_a_restart(kind: str, tmp_path: Path) -> None:
-    """One difference is not checked: ZooKeeper keeps stats that a client wrote until its next snapshot."""
+    """The test does not write to zookeeper_stats. Unlike zkbridge, ZooKeeper keeps such a value until its next
+    snapshot.
+    """
     with KINDS[kind](tmp_path, {**SETTINGS, "enforceQuota": "true"}) as server:
         client = RawClient(server.port)
         client.connect()

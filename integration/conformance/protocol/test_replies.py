@@ -214,7 +214,7 @@ def test_the_session_of_a_refused_opcode_lives_on(connect: Connect, client: RawC
 def test_only_zookeeper_accepts_delete_container_from_a_client(
     target: ZooKeeperServer, client: RawClient, root: str
 ) -> None:
-    """The difference is deliberate. This delete skips the ACL check, which is a bug, and no client sends it."""
+    """zkbridge refuses deleteContainer on purpose: ZooKeeper checks no ACL for it, and no client sends it."""
     client.create(f"{root}/x", acl=((0, b"world", b"anyone"),))
     reply = client.call(DELETE_CONTAINER, text(f"{root}/x"))
     if isinstance(target, RealZooKeeper):

@@ -144,7 +144,8 @@ def test_the_expected_version_must_match_unless_it_is_minus_one(client: RawClien
     assert client.error(wire.SET_DATA, set_data_body(root, b"c", -2)) == -103
     client.create(f"{root}/x")
     client.set_acl(f"{root}/x", OPEN_ACL)
-    assert client.error(wire.DELETE, path_version(f"{root}/x", 1)) == -103  # the aversion is not the version
+    # setACL increments the ACL version, but not the data version that a delete checks.
+    assert client.error(wire.DELETE, path_version(f"{root}/x", 1)) == -103
     assert client.error(wire.DELETE, path_version(f"{root}/x", 0)) == 0
 
 

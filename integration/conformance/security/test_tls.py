@@ -58,7 +58,7 @@ class SecureServer:
 
 @pytest.fixture(scope="module", params=list(KINDS))
 def secure(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[SecureServer]:
-    """A started server that has completed one handshake, since a JVM needs seconds for its first."""
+    """A running TLS server that is already warmed up, because a JVM needs seconds for its first handshake."""
     found = SecureServer(request.param, tmp_path_factory.mktemp("tls"))
     with found.server:
         found.client(found.stores.client).close_session()
@@ -186,7 +186,7 @@ def test_conf_and_mntr_report_tls(secure: SecureServer) -> None:
 
 
 def test_only_zkbridge_accepts_tls_1_2_by_default(secure: SecureServer) -> None:
-    """ZooKeeper's guide lists TLS 1.2 as a default, but its port refuses it unless ssl.enabledProtocols names it."""
+    """ZooKeeper's guide lists TLS 1.2 as a default, but ZooKeeper accepts it only if it is in ssl.enabledProtocols."""
     context = secure.stores.context(secure.stores.client)
     context.maximum_version = ssl.TLSVersion.TLSv1_2
     if not secure.is_ours:

@@ -22,7 +22,10 @@ _ASCII = ("2.5.4.6", "2.5.4.5", "0.9.2342.19200300.100.1.25", "1.2.840.113549.1.
 """The attribute types that allow only ASCII: country, serial number, domain component and email address."""
 _LETTERS = 'ab ,=+<>#;"\\\r\n\t\0é中😀*/'
 _PIECES = ("CN", "o", "1.2.3", "OID.1.2", "foo", *'==,+;" aé', "a#", "#0c0161", "\\,", "\\41")
-"""Fragments of names. They omit invalid DER and a lone backslash, which Java treats specially before a separator."""
+"""Fragments from which random X.500 names are built.
+
+There is no invalid DER among them. There is no lone backslash either, which Java treats specially before a separator.
+"""
 
 
 def _verdicts(lines: Sequence[str]) -> list[str]:

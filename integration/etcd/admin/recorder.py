@@ -87,7 +87,7 @@ class Recorder:
         return answer
 
     def login(self, name: str, password: str) -> None:
-        """Authenticates later calls as this user. If the login fails, they carry no token."""
+        """Logs in, so that later calls carry this user's token. If the login fails, later calls carry no token."""
         self.token = ""
         self.token = self.ask(
             "Authenticate", pb.AuthenticateRequest(name=name, password=password), pb.AuthenticateResponse
@@ -115,7 +115,7 @@ class Recorder:
         return f"{field}: {self._ids.setdefault(number, f'#{len(self._ids)}')}"
 
     def restart(self, is_kill: bool) -> None:
-        """Restarts the server after SIGKILL or SIGTERM. Keeps the token, which may no longer be valid."""
+        """Restarts the server after SIGKILL or SIGTERM. The client keeps its possibly outdated auth token."""
         self.channel.close()
         if is_kill:
             self.server.kill()

@@ -287,7 +287,7 @@ def permissions(to: Recorder) -> None:
 
 
 def empty_intervals(to: Recorder) -> None:
-    """Uses intervals whose end is not after their key. A user with access to the key gets an empty result."""
+    """Sends requests whose range end is not after their key. A user with access to the key gets an empty result."""
     to.role("r", (READ_WRITE, b"m", b"p"))
     to.user("u", "secret", "r")
     to.enable_auth()
@@ -353,7 +353,7 @@ def signed_tokens(to: Recorder) -> None:
 
 
 def certificate_names(to: Recorder) -> None:
-    """Authenticates by the common name of the client's certificate. A token takes precedence over it."""
+    """Authenticates by the common name of the client's certificate. An auth token takes precedence over that name."""
     to.role("r", (READ_WRITE, b"a", b"b"))
     to.user("certified", "secret", "r")
     to.enable_auth()

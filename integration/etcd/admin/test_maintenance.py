@@ -43,7 +43,7 @@ def _each_kind_of_command(to: Recorder) -> None:
 
 
 def alarms(to: Recorder) -> None:
-    """Raises, lists and disarms each alarm, and sends each kind of command while it is active."""
+    """Raises, lists and disarms each alarm, and sends each kind of request while the alarm is active."""
     to.masks_hash = True
     to.put(b"p")
     to.put(b"p")
@@ -179,7 +179,7 @@ def hashes(to: Recorder) -> None:
 
 
 def downgrades(to: Recorder) -> None:
-    """Sends valid and invalid downgrade targets to a 3.6 cluster, and moves the leader of a one-member cluster."""
+    """Requests valid and invalid downgrades of a 3.6 cluster, and calls MoveLeader on a one-member cluster."""
     for action in (pb.DowngradeRequest.VALIDATE, pb.DowngradeRequest.ENABLE):
         for version in ("", "x", "3", "3.6.0", "3.4.0", "3.4", "3.7.0", "2.5.0", "3.5.0-rc.1.x y" if action else "3.5"):
             if action == pb.DowngradeRequest.ENABLE and version.startswith("3.5"):

@@ -14,7 +14,7 @@ GRPCIO = "etcdcore on grpcio"
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """Runs a test that uses `shared`, usually through `client`, on each target and on etcdcore with grpcio."""
+    """Runs each test that uses the `shared` server on etcd, on etcdcore, and on etcdcore with grpcio."""
     if "shared" in metafunc.fixturenames:
         names = target_names()
         if OurEtcd.kind in names:

@@ -26,7 +26,7 @@ def test_a_fresh_store_is_at_revision_one_and_each_write_increments_it(fresh: Cl
 
 
 def test_a_recreated_key_starts_again_at_version_one(client: Client, prefix: bytes) -> None:
-    """See etcd's V3PutOverwrite."""
+    """Corresponds to etcd's integration test V3PutOverwrite."""
     key = prefix + b"k"
     first = client.put(key, b"1").header.revision
     second = client.put(key, b"2").header.revision
@@ -39,7 +39,7 @@ def test_a_recreated_key_starts_again_at_version_one(client: Client, prefix: byt
 
 
 def test_an_empty_value_is_stored(client: Client, prefix: bytes) -> None:
-    """See etcd's KVWithEmptyValue."""
+    """Corresponds to etcd's integration test KVWithEmptyValue."""
     client.put(prefix + b"k", b"")
     assert client.get(prefix + b"k") == [(prefix + b"k", b"")]
 
@@ -53,7 +53,7 @@ def test_the_previous_pair_is_returned_on_request(client: Client, prefix: bytes)
 
 
 def test_ignore_value_keeps_the_value(client: Client, prefix: bytes) -> None:
-    """See etcd's V3PutIgnoreValue."""
+    """Corresponds to etcd's integration test V3PutIgnoreValue."""
     key = prefix + b"k"
     lease = client.grant(100).ID
     with pytest.raises(Refused) as refused:
@@ -69,7 +69,7 @@ def test_ignore_value_keeps_the_value(client: Client, prefix: bytes) -> None:
 
 
 def test_ignore_lease_keeps_the_lease(client: Client, prefix: bytes) -> None:
-    """See etcd's V3PutIgnoreLease."""
+    """Corresponds to etcd's integration test V3PutIgnoreLease."""
     key = prefix + b"k"
     lease = client.grant(100).ID
     with pytest.raises(Refused) as refused:
@@ -92,7 +92,7 @@ def test_a_key_must_be_given(client: Client, path: str) -> None:
 
 
 def test_a_put_with_an_unknown_lease_changes_nothing(client: Client, prefix: bytes) -> None:
-    """See etcd's V3PutOnNonExistLease."""
+    """Corresponds to etcd's integration test V3PutOnNonExistLease."""
     before = client.revision()
     with pytest.raises(Refused) as refused:
         client.put(prefix + b"k", lease=123456)
@@ -225,7 +225,7 @@ def test_reads_see_what_was_acknowledged_before(client: Client, prefix: bytes, s
 
 
 def test_compaction_refuses_future_and_compacted_revisions(fresh: Client) -> None:
-    """See etcd's V3CompactCurrentRev and docs/etcd-api.md#compaction."""
+    """Corresponds to etcd's integration test V3CompactCurrentRev. See also docs/etcd-api.md#compaction."""
     for number in range(5):
         fresh.put(b"k", b"%d" % number)
     with pytest.raises(Refused) as refused:
@@ -262,7 +262,7 @@ def test_compaction_keeps_the_state_at_the_compacted_revision(fresh: Client) -> 
 
 
 def test_the_revision_survives_a_restart_after_compaction_of_everything(etcd: EtcdServer) -> None:
-    """See etcd's V3PutRestart."""
+    """Corresponds to etcd's integration test V3PutRestart."""
     client = Client(etcd)
     client.put(b"k", b"1")
     client.put(b"k", b"2")
@@ -282,7 +282,7 @@ def test_the_revision_survives_a_restart_after_compaction_of_everything(etcd: Et
 
 @pytest.mark.parametrize("size", [1_572_864 - 100, 1_000_000])
 def test_large_values_are_kept(client: Client, prefix: bytes, size: int) -> None:
-    """See etcd's V3LargeRequests."""
+    """Corresponds to etcd's integration test V3LargeRequests."""
     size -= len(prefix)
     value = b"x" * size
     client.put(prefix + b"k", value)
@@ -290,7 +290,10 @@ def test_large_values_are_kept(client: Client, prefix: bytes, size: int) -> None
 
 
 def test_a_request_past_the_limit_is_refused(client: Client, prefix: bytes) -> None:
-    """etcd refuses a request up to gRPC's size limit, and gRPC refuses a larger one (etcd's V3TooLargeRequest)."""
+    """etcd's own check refuses a request that is too large, unless gRPC's larger size limit refuses it first.
+
+    Corresponds to etcd's integration test V3TooLargeRequest.
+    """
     with pytest.raises(Refused) as refused:
         client.put(prefix + b"k", b"x" * 1_572_864)
     assert refusal(refused) == (3, "etcdserver: request is too large")
@@ -321,6 +324,6 @@ def test_a_malformed_message_is_an_internal_error(client: Client, path: str) -> 
 
 
 def test_a_request_that_requires_a_leader_is_served(client: Client) -> None:
-    """The part of etcd's GRPCRequireLeader that applies to a single member."""
+    """Corresponds to the single-member part of etcd's integration test GRPCRequireLeader."""
     metadata = [("hasleader", "true"), ("client-api-version", "3.6.0")]
     client.call("/etcdserverpb.KV/Range", pb.RangeRequest(key=b"k"), pb.RangeResponse, metadata)

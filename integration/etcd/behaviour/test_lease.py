@@ -21,7 +21,7 @@ def renew(stream: Stream, *lease_ids: int) -> list[tuple[int, int]]:
 
 
 def test_a_lease_gets_the_requested_id_or_a_positive_generated_one(client: Client) -> None:
-    """See etcd's V3LeaseGrantByID, V3LeaseNegativeID."""
+    """Corresponds to etcd's integration tests V3LeaseGrantByID and V3LeaseNegativeID."""
     chosen = client.grant(100)
     assert chosen.ID > 0 and chosen.TTL == 100 and not chosen.error
     for lease_id in (4242, -4242, (1 << 63) - 1, -(1 << 63)):
@@ -33,7 +33,7 @@ def test_a_lease_gets_the_requested_id_or_a_positive_generated_one(client: Clien
 
 
 def test_an_existing_lease_id_is_refused(client: Client) -> None:
-    """See etcd's V3LeaseExists."""
+    """Corresponds to etcd's integration test V3LeaseExists."""
     lease_id = client.grant(100).ID
     with pytest.raises(Refused) as refused:
         client.grant(100, lease_id)
@@ -62,7 +62,7 @@ def test_grants_and_empty_revocations_take_no_revision(client: Client) -> None:
 
 
 def test_a_revocation_deletes_its_keys_in_order_in_one_revision(client: Client, prefix: bytes) -> None:
-    """See etcd's V3LeaseRevoke."""
+    """Corresponds to etcd's integration test V3LeaseRevoke."""
     lease_id = client.grant(100).ID
     for name in (b"b", b"a", b"c"):
         client.put(prefix + name, lease=lease_id)
@@ -82,7 +82,7 @@ def test_a_revocation_deletes_its_keys_in_order_in_one_revision(client: Client, 
 
 
 def test_a_key_is_attached_to_the_lease_of_its_last_put(client: Client, prefix: bytes) -> None:
-    """See etcd's V3LeaseSwitch, RecoverKeyWithDetachedLease."""
+    """Corresponds to etcd's integration tests V3LeaseSwitch and RecoverKeyWithDetachedLease."""
     first, second = client.grant(100).ID, client.grant(100).ID
     client.put(prefix + b"moved", lease=first)
     client.put(prefix + b"moved", lease=second)
@@ -115,7 +115,7 @@ def test_a_put_in_a_transaction_attaches_its_key_to_the_lease(client: Client, pr
 
 
 def test_time_to_live_describes_existing_and_missing_leases(client: Client, prefix: bytes) -> None:
-    """See etcd's V3GetNonExistLease."""
+    """Corresponds to etcd's integration test V3GetNonExistLease."""
     lease_id = client.grant(100).ID
     client.put(prefix + b"k", lease=lease_id)
     answer = client.time_to_live(lease_id)
@@ -127,7 +127,7 @@ def test_time_to_live_describes_existing_and_missing_leases(client: Client, pref
 
 
 def test_leases_are_listed_in_order_of_expiry(fresh: Client) -> None:
-    """See etcd's V3LeaseLeases."""
+    """Corresponds to etcd's integration test V3LeaseLeases."""
     assert fresh.leases() == []
     ids = [fresh.grant(ttl_s).ID for ttl_s in (300, 100, 200)]
     assert fresh.leases() == [ids[1], ids[2], ids[0]]
@@ -136,7 +136,7 @@ def test_leases_are_listed_in_order_of_expiry(fresh: Client) -> None:
 
 
 def test_renewals_are_answered_one_by_one_in_order(client: Client) -> None:
-    """See etcd's V3LeaseKeepAlive."""
+    """Corresponds to etcd's integration test V3LeaseKeepAlive."""
     one, other = client.grant(100).ID, client.grant(50).ID
     stream = client.keep_alive()
     assert renew(stream, one, 777, other, one) == [(one, 100), (777, 0), (other, 50), (one, 100)]
@@ -148,7 +148,7 @@ def test_renewals_are_answered_one_by_one_in_order(client: Client) -> None:
 
 
 def test_a_lease_expires_with_its_keys_once_renewals_stop(client: Client, prefix: bytes) -> None:
-    """See etcd's V3LeaseExpire."""
+    """Corresponds to etcd's integration test V3LeaseExpire."""
     lease_id = client.grant(4).ID
     client.put(prefix + b"k", lease=lease_id)
     watch = client.watch()
@@ -167,7 +167,9 @@ def test_a_lease_expires_with_its_keys_once_renewals_stop(client: Client, prefix
 
 
 def test_leases_and_their_attached_keys_survive_a_restart(etcd: EtcdServer) -> None:
-    """See etcd's V3LeaseRevokeAndRecover, RecoverAndRevoke, RecoverKeyWithMultipleLease."""
+    """Corresponds to etcd's integration tests V3LeaseRevokeAndRecover, RecoverAndRevoke and
+    RecoverKeyWithMultipleLease.
+    """
     client = Client(etcd)
     kept, gone, later = client.grant(100).ID, client.grant(100).ID, client.grant(200).ID
     client.put(b"kept", lease=kept)

@@ -22,16 +22,16 @@ from integration.peers.etcd import EtcdServer, OurEtcd, RealEtcd
 SEED = 11
 RANDOM_BODIES = 20
 ANSWER_TIMEOUT_S = 0.2
-"""A well-formed request may block (Lock, Campaign, Watch), and only malformed ones matter here."""
+"""How long to wait for a parse error. The wait is short, because a well-formed Lock, Campaign or Watch may block."""
 RETRY_TIMEOUT_S = 10
-"""The timeout for repeating a request whose results seem to differ."""
+"""The longer timeout with which a request is repeated if the two servers seemed to answer it differently."""
 WELL_FORMED_MAX = 8
 """The number of well-formed requests that etcdcore gets for each method. It is small because some of them block."""
 MALFORMED = ("grpc: error unmarshalling request: ", "grpc: failed to unmarshal the received message: ")
 ETCD_ERROR_PREFIX = "etcdserver: "
 """The prefix of etcd's own UNAVAILABLE errors. Any other text is grpcio's report of a broken connection."""
 NO_UTF8 = "string field contains invalid UTF-8"
-"""etcd 3.6 accepts such strings. etcdcore refuses them with the error text of etcd 3.7."""
+"""The error text of etcdcore and of etcd 3.7 for a string with invalid UTF-8. etcd 3.6 accepts such strings."""
 SERVICES = (
     "etcdserverpb.KV",
     "etcdserverpb.Watch",
@@ -48,7 +48,7 @@ METHODS = [
     for service in file.services_by_name.values()
     if service.full_name in SERVICES
     for method in service.methods
-    if method.name != "RangeStream"  # of etcd 3.7
+    if method.name != "RangeStream"  # etcd 3.7 added this method.
 ]
 # Well-formed requests to these methods would affect the other tests.
 DISRUPTIVE = ("AuthEnable", "Snapshot", "Defragment", "MoveLeader", "Downgrade")
@@ -104,7 +104,7 @@ ODD_BODIES = (
 
 
 def _bodies(kind: Descriptor, depth: int = 0) -> Iterator[bytes]:
-    """Yields a body for each field in each wire type, including the fields of nested messages."""
+    """Yields an encoded message for each combination of a field and a protobuf wire type, including nested fields."""
     for field in kind.fields:
         for wire_type, body in BODIES_BY_WIRE_TYPE.items():
             yield _field(field.number, wire_type, body)

@@ -1,4 +1,4 @@
-"""Compares etcdcore with etcd 3.7 on what 3.7's clients use: RangeStream and etcdctl 3.7."""
+"""Compares etcdcore with etcd 3.7, using the RangeStream call and etcdctl 3.7."""
 
 from __future__ import annotations
 

@@ -32,7 +32,7 @@ def refused_txn(client: Client, success: list[pb.RequestOp], branch: str = "succ
 def test_a_branch_has_at_most_128_operations(
     client: Client, prefix: bytes, kind: str, count: int, is_accepted: bool
 ) -> None:
-    """See etcd's V3TxnTooManyOps."""
+    """Corresponds to etcd's integration test V3TxnTooManyOps."""
     puts = [put_op(prefix + b"%d" % number) for number in range(count)]
     compares = [C(key=prefix + b"%d" % number) for number in range(count)]
 
@@ -124,7 +124,10 @@ def test_validation_checks_the_number_of_operations_then_keys_then_duplicates(cl
 
 
 def _compares(key: bytes, revision: int) -> list[tuple[pb.Compare, bool]]:
-    """Returns compares with their results, for a key created at `revision`, at version 2, with value b"m", unleased."""
+    """Returns compares with their expected results.
+
+    They are for a key that was created at `revision` and has version 2, the value b"m" and no lease.
+    """
     return [
         (C(target=C.VERSION, result=C.EQUAL, key=key, version=2), True),
         (C(target=C.VERSION, result=C.GREATER, key=key, version=2), False),
@@ -174,7 +177,7 @@ def test_a_missing_key_compares_as_zero_and_fails_every_value_compare(
 
 
 def test_a_compare_over_an_interval_holds_for_every_key(client: Client, prefix: bytes) -> None:
-    """See etcd's V3TxnRangeCompare."""
+    """Corresponds to etcd's integration test V3TxnRangeCompare."""
     end = prefix + b"\xff"
     client.put(prefix + b"a", b"1")
     client.put(prefix + b"b", b"2")
@@ -228,7 +231,7 @@ def test_the_executed_branch_returns_one_response_for_each_operation(client: Cli
 
 
 def test_operations_before_the_first_write_report_the_previous_revision(client: Client, prefix: bytes) -> None:
-    """See etcd's V3TxnCmpHeaderRev. This test also checks the headers of the inner responses."""
+    """Corresponds to etcd's integration test V3TxnCmpHeaderRev, and also checks the headers of the inner responses."""
     before = client.revision()
     answer = client.txn(
         success=[range_op(prefix + b"k"), delete_op(prefix + b"x"), put_op(prefix + b"k"), range_op(prefix + b"k")]
@@ -244,7 +247,7 @@ def test_operations_before_the_first_write_report_the_previous_revision(client: 
 
 
 def test_a_transaction_that_changes_nothing_takes_no_revision(client: Client, prefix: bytes) -> None:
-    """See etcd's V3TxnRevision."""
+    """Corresponds to etcd's integration test V3TxnRevision."""
     before = client.put(prefix + b"k").header.revision
     for success in ([delete_op(prefix + b"none")], [range_op(prefix + b"k")], [txn_op()], []):
         assert client.txn(success=success).header.revision == before
@@ -255,7 +258,7 @@ def test_a_transaction_that_changes_nothing_takes_no_revision(client: Client, pr
 
 
 def test_nested_compares_see_the_state_before_the_transaction(client: Client, prefix: bytes) -> None:
-    """See etcd's V3TxnNestedPath."""
+    """Corresponds to etcd's integration test V3TxnNestedPath."""
     key = prefix + b"k"
     answer = client.txn(
         success=[
@@ -285,7 +288,7 @@ def test_a_nested_transaction_has_an_empty_header(client: Client, prefix: bytes)
 def test_an_error_in_the_executed_branch_fails_the_transaction_and_changes_nothing(
     client: Client, prefix: bytes
 ) -> None:
-    """See etcd's V3TxnInvalidRange, V3PutMissingLease."""
+    """Corresponds to etcd's integration tests V3TxnInvalidRange and V3PutMissingLease."""
     lease = client.grant(100).ID
     before = client.put(prefix + b"k").header.revision
     for op, refusal in (
@@ -325,7 +328,7 @@ def test_a_put_after_a_delete_in_an_earlier_transaction_starts_at_version_one(cl
 
 
 def test_a_range_below_the_compacted_revision_fails_the_transaction(fresh: Client) -> None:
-    """Members must not diverge over such a transaction (etcd issue 18667)."""
+    """In etcd issue 18667, such a transaction made the members' data diverge."""
     for _ in range(4):
         fresh.put(b"k")
     fresh.compact(4)

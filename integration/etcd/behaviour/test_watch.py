@@ -26,7 +26,7 @@ def collect(watch: Watch, count: int) -> list[tuple[int, str, bytes, int]]:
 
 
 def test_a_watcher_receives_the_changes_made_after_its_creation(client: Client, prefix: bytes) -> None:
-    """See etcd's V3WatchFromCurrentRevision."""
+    """Corresponds to etcd's integration test V3WatchFromCurrentRevision."""
     client.put(prefix + b"k")
     watch = client.watch()
     created = watch.create(R(key=prefix + b"k"))
@@ -73,7 +73,7 @@ def test_a_watcher_receives_only_the_events_in_its_interval(
 
 
 def test_an_empty_key_is_the_zero_byte(fresh: Client) -> None:
-    """See etcd's V3WatchEmptyKey."""
+    """Corresponds to etcd's integration test V3WatchEmptyKey."""
     watch = fresh.watch()
     watch.create(R(key=b""))
     watch.create(R(key=b"", range_end=b"\0"))
@@ -83,7 +83,7 @@ def test_an_empty_key_is_the_zero_byte(fresh: Client) -> None:
 
 
 def test_a_watcher_with_a_future_start_revision_waits_for_it(client: Client, prefix: bytes) -> None:
-    """See etcd's V3WatchFutureRevision."""
+    """Corresponds to etcd's integration test V3WatchFutureRevision."""
     watch = client.watch()
     start = client.revision() + 4
     watch.create(R(key=prefix + b"k", start_revision=start))
@@ -116,7 +116,7 @@ def test_watch_ids_are_sequential_unless_the_client_chooses_them(client: Client)
 
 
 def test_a_cancelled_watcher_receives_no_more_events(client: Client, prefix: bytes) -> None:
-    """See etcd's V3WatchCancelSynced, CancelUnsynced, Cancellation."""
+    """Corresponds to etcd's integration tests V3WatchCancelSynced, CancelUnsynced and Cancellation."""
     for start in (0, 1):
         watch = client.watch()
         none = prefix + b"none%d" % start
@@ -138,7 +138,7 @@ def test_a_cancelled_watcher_receives_no_more_events(client: Client, prefix: byt
 
 @pytest.mark.parametrize("is_synced", [True, False])
 def test_many_watchers_on_one_stream_each_get_their_events(client: Client, prefix: bytes, is_synced: bool) -> None:
-    """See etcd's V3WatchMultipleWatchersSynced and Unsynced."""
+    """Corresponds to etcd's integration test V3WatchMultipleWatchersSynced and its unsynced variant."""
     watch = client.watch()
     start = client.revision() + 1
     requests = [R(key=prefix + b"k", start_revision=start) for _ in range(5)]
@@ -165,7 +165,7 @@ def test_many_watchers_on_one_stream_each_get_their_events(client: Client, prefi
 
 @pytest.mark.parametrize("is_synced", [True, False])
 def test_all_events_of_a_revision_arrive_in_one_response(client: Client, prefix: bytes, is_synced: bool) -> None:
-    """See etcd's V3WatchMultipleEventsTxnSynced and Unsynced."""
+    """Corresponds to etcd's integration test V3WatchMultipleEventsTxnSynced and its unsynced variant."""
     watch = client.watch()
     request = R(key=prefix, range_end=prefix + b"\xff", start_revision=client.revision() + 1)
     if is_synced:
@@ -185,7 +185,7 @@ def test_all_events_of_a_revision_arrive_in_one_response(client: Client, prefix:
 
 
 def test_past_and_live_events_arrive_in_order_without_a_gap(client: Client, prefix: bytes) -> None:
-    """See etcd's V3WatchCurrentPutOverlap, MultipleEventsPutUnsynced."""
+    """Corresponds to etcd's integration tests V3WatchCurrentPutOverlap and MultipleEventsPutUnsynced."""
     revisions = [client.put(prefix + b"k").header.revision for _ in range(50)]
     watches = [client.watch() for _ in range(3)]
     for at, watch in enumerate(watches):
@@ -209,7 +209,7 @@ def test_a_watcher_catches_up_on_more_history_than_one_batch(client: Client, pre
 
 @pytest.mark.parametrize("is_synced", [True, False])
 def test_filters_drop_kinds_of_events(client: Client, prefix: bytes, is_synced: bool) -> None:
-    """See etcd's V3WatchWithFilter."""
+    """Corresponds to etcd's integration test V3WatchWithFilter."""
     watch = client.watch()
     start = client.revision() + 1
     requests = [
@@ -230,7 +230,7 @@ def test_filters_drop_kinds_of_events(client: Client, prefix: bytes, is_synced: 
 
 @pytest.mark.parametrize("is_synced", [True, False])
 def test_only_watchers_with_prev_kv_get_previous_pairs(client: Client, prefix: bytes, is_synced: bool) -> None:
-    """See etcd's V3WatchWithPrevKV, WatchMixedPrevKVOnSameKeySeparateStreams."""
+    """Corresponds to etcd's integration tests V3WatchWithPrevKV and WatchMixedPrevKVOnSameKeySeparateStreams."""
     key = prefix + b"k"
     with_it, without = client.watch(), client.watch()
     start = client.revision() + 1
@@ -251,7 +251,7 @@ def test_only_watchers_with_prev_kv_get_previous_pairs(client: Client, prefix: b
 
 
 def test_a_progress_request_gets_one_response_for_all_watchers(client: Client, prefix: bytes) -> None:
-    """See etcd's WatchRequestProgress."""
+    """Corresponds to etcd's integration test WatchRequestProgress."""
     watch = client.watch()
     watch.ask_progress()
     assert watch.is_silent()
@@ -268,7 +268,7 @@ def test_a_progress_request_gets_one_response_for_all_watchers(client: Client, p
 
 
 def test_progress_does_not_overtake_events(client: Client, prefix: bytes) -> None:
-    """See etcd's V3WatchProgressWaitsForSync and etcd issue 15220."""
+    """Corresponds to etcd's integration test V3WatchProgressWaitsForSync, and covers etcd issue 15220."""
     watch = client.watch()
     first = client.put(prefix + b"k").header.revision
     for _ in range(300):
@@ -287,7 +287,10 @@ def test_progress_does_not_overtake_events(client: Client, prefix: bytes) -> Non
 
 
 def test_idle_watchers_get_periodic_progress_notifications(client: Client, prefix: bytes) -> None:
-    """See etcd's WatchWithProgressNotify and ConfigurableWatchProgressNotifyInterval. The interval is 300 ms."""
+    """Corresponds to etcd's integration tests WatchWithProgressNotify and ConfigurableWatchProgressNotifyInterval.
+
+    The server's progress interval is 300 ms.
+    """
     watch = client.watch()
     watch.create(R(key=prefix + b"k", watch_id=4, progress_notify=True))
     watch.create(R(key=prefix + b"k"))
@@ -301,7 +304,7 @@ def test_idle_watchers_get_periodic_progress_notifications(client: Client, prefi
 
 
 def test_large_responses_are_fragmented_on_request(client: Client, prefix: bytes) -> None:
-    """See etcd's WatchFragmentEnable, WatchFragmentDisable."""
+    """Corresponds to etcd's integration tests WatchFragmentEnable and WatchFragmentDisable."""
     value = b"x" * 1_000_000
     first = client.revision() + 1
     for number in range(5):
@@ -318,7 +321,7 @@ def test_large_responses_are_fragmented_on_request(client: Client, prefix: bytes
 
 
 def test_a_watch_may_start_at_the_compacted_revision_but_not_below_it(fresh: Client) -> None:
-    """See etcd's WatchCompactRevision, WatchResumeCompacted."""
+    """Corresponds to etcd's integration tests WatchCompactRevision and WatchResumeCompacted."""
     for number in range(9):
         fresh.put(b"k", b"%d" % number)
     fresh.compact(6)
@@ -333,7 +336,7 @@ def test_a_watch_may_start_at_the_compacted_revision_but_not_below_it(fresh: Cli
 
 
 def test_a_delete_at_the_compacted_revision_is_still_delivered(fresh: Client) -> None:
-    """See etcd issues 18089 and 19179."""
+    """Covers the lost delete events of etcd issues 18089 and 19179."""
     fresh.put(b"k")
     deleted = fresh.delete(b"k").header.revision
     fresh.put(b"x")
@@ -344,7 +347,7 @@ def test_a_delete_at_the_compacted_revision_is_still_delivered(fresh: Client) ->
 
 
 def test_a_synced_watcher_survives_compaction(fresh: Client) -> None:
-    """See etcd's WatchNoEventLossOnCompact."""
+    """Corresponds to etcd's integration test WatchNoEventLossOnCompact."""
     watch = fresh.watch()
     watch.create(R(key=b"k"))
     for _ in range(5):
@@ -354,7 +357,7 @@ def test_a_synced_watcher_survives_compaction(fresh: Client) -> None:
 
 
 def test_a_watch_resumes_from_stored_history_after_a_restart(etcd: EtcdServer) -> None:
-    """See etcd's V3WatchProgressOnMemberRestart."""
+    """Corresponds to etcd's integration test V3WatchProgressOnMemberRestart."""
     client = Client(etcd)
     watch = client.watch()
     watch.create(R(key=b"k"))
@@ -384,7 +387,7 @@ def test_a_half_closed_stream_still_receives_events(client: Client, prefix: byte
 
 
 def test_a_stream_that_requires_a_leader_is_served(client: Client, prefix: bytes) -> None:
-    """The part of etcd's GRPCStreamRequireLeader that applies to a single member."""
+    """Corresponds to the single-member part of etcd's integration test GRPCStreamRequireLeader."""
     watch = client.watch([("hasleader", "true")])
     watch.create(R(key=prefix + b"k"))
     client.put(prefix + b"k")

@@ -36,7 +36,8 @@ def open_client(
 ) -> Iterator[Callable[[Path], AbstractAsyncContextManager[Client]]]:
     """Yields a function that opens a client.
 
-    In process, each scenario gets a new server. Otherwise all scenarios share one server and use separate keys.
+    An in-process client gets a new server for each test. gRPC clients share one server, and each test uses its own
+    keys.
     """
     if request.param == IN_PROCESS:
         yield embedded

@@ -27,11 +27,11 @@ class Observer:
             self.name_ports(member)
 
     def name_ports(self, member: EtcdServer) -> None:
-        """Shows the member's ports by its name in later lines."""
+        """Makes later transcript lines show the member's name instead of its port numbers."""
         self._names |= {str(member.client_port): f"{member.name}.client", str(member.peer_port): f"{member.name}.peer"}
 
     def name_ids(self) -> dict[str, str]:
-        """Returns the hexadecimal member ids by name, and shows each id as its name in later lines."""
+        """Returns the hexadecimal member ids by name. Later transcript lines show the names instead of the ids."""
         ids = {name: f"{member_id:x}" for name, member_id in self.cluster.ids().items()}
         self._names |= {member_id: name for name, member_id in ids.items()}
         return ids
@@ -74,19 +74,21 @@ class Observer:
         self._note(f"{via.name}: {' '.join(arguments)} is done in the end")
 
     def remove(self, via: EtcdServer, member_id: str) -> None:
-        """Removes a member. The response is ignored, because it may be lost if that member was the leader."""
+        """Removes a member. The response is ignored, because it may be lost if the removed member was the leader."""
         etcdctl = self.cluster.etcdctl(via)
         etcdctl.run("member", "remove", member_id)
         wait_until(lambda: member_id not in etcdctl("member", "list"), SETTLE_S, f"{member_id} is removed")
         self._note(f"{member_id} is removed")
 
     def wait_exit(self, member: EtcdServer) -> None:
-        """Waits until the process exits by itself. Its status depends on how etcd learns the cause, and is ignored."""
+        """Waits until the member's process exits by itself. The exit status is ignored, because etcd's varies."""
         wait_until(lambda: not member.child.is_running(), SETTLE_S, f"{member.name} ends")
         self._note(f"{member.name} ended")
 
     def wait_peer_lost(self, member: EtcdServer, lost_id: str) -> None:
-        """Waits until `member` sees that a peer is down. Until then it counts that peer towards a quorum."""
+        """Waits until `member` notices that the peer `lost_id` is down, and so stops counting that peer towards a
+        quorum.
+        """
         gone = re.compile(rf'^etcd_network_active_peers{{.*"{lost_id}"}} 0$', re.MULTILINE)
         wait_until(lambda: gone.search(_metrics_page(member)) is not None, SETTLE_S, f"{member.name} misses {lost_id}")
 

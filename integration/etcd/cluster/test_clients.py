@@ -13,7 +13,10 @@ from integration.peers.etcd_cluster import EtcdCluster
 
 TIMEOUT_S = 480
 LEADER_ONLY_TEST = "TestKeepaliveSurvivesDisconnectsAndARestart"
-"""This Go test needs a restart of the leader, which resets all TTLs. Its lease may expire while a follower restarts."""
+"""A Go test that cannot run against a follower.
+
+The test expects a server restart to reset all lease TTLs, which only a restart of the leader does.
+"""
 
 
 @pytest.mark.timeout(TIMEOUT_S + 300)

@@ -49,7 +49,7 @@ def test_a_corrupt_member_is_named_in_an_alarm_and_writes_are_refused(flags: lis
         wait_until(lambda: "CORRUPT" in etcdctl("alarm", "list"), 60, "the leader raises an alarm")
         assert etcdctl("alarm", "list").split() == [f"memberID:{damaged_id}", "alarm:CORRUPT"]
         assert "corrupt cluster" in etcdctl.run("put", "a", "b").errors
-        # The member that was the leader at that time has logged it.
+        # The member that was the leader during the check has logged the mismatch.
         assert any("found hash mismatch" in errors_of(member) for member in cluster.members)
 
 

@@ -1,4 +1,6 @@
-"""Restores three members from one snapshot, forces a one-member cluster out of three, and grows it again."""
+"""Tests restoring three members from one snapshot, shrinking a cluster by --force-new-cluster, and adding members
+again.
+"""
 
 from __future__ import annotations
 

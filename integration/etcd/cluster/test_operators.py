@@ -22,7 +22,7 @@ HAND_OVERS_MAX = 5
 
 
 def _lose_members(kind: type[EtcdServer], folder: Path) -> list[str]:
-    """Sends commands to every member, then loses members, loses the quorum and recovers. Returns the transcript."""
+    """Sends commands to every member, stops members until the quorum is lost, and recovers. Returns the transcript."""
     cluster = EtcdCluster(kind, folder)
     one, two, three = cluster.members
     # Two members listen on two peer URLs each. One advertises its first URL, and the other its second.
@@ -150,7 +150,7 @@ def _change_members(kind: type[EtcdServer], folder: Path) -> list[str]:
 
 
 def _promote_as_root(seen: Observer, learner: EtcdServer, learner_id: str) -> None:
-    """Checks that only root may promote, through the leader or a follower, and that tokens work on all members."""
+    """Checks that only root may promote a learner, through any member, and that auth tokens work on all members."""
     cluster = seen.cluster
     leader = cluster.leader()
     follower = next(member for member in cluster.members if member not in (leader, learner))

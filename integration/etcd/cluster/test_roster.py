@@ -1,4 +1,7 @@
-"""Tests which members a cluster with a roster admits, and under which id. They run in one process on real ports."""
+"""Tests which members may join a cluster that has a configured member list (a roster), and which ids they get.
+
+The members run in one process, on real ports.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +51,7 @@ class Three:
         )
 
     async def start(self, name: str, is_forced: bool = False) -> Member:
-        """Starts a member and waits until all running members know that it has served."""
+        """Starts a member, and waits until all running members have learned its client URLs."""
         config = replace(self.config(name), force_new_cluster=is_forced)
         roster = roster_of(config, frozenset())
         peers = PeerPort(config, roster=roster)
@@ -64,7 +67,7 @@ class Three:
         await self.tasks.pop(name)
 
     async def erase(self, name: str) -> KnownMember:
-        """Stops a member and deletes its data, leaving an empty log folder as a crashed first start does.
+        """Stops a member and deletes its data. An empty WAL folder remains, as after a crash during the first start.
 
         Returns the member's former identity.
         """
@@ -78,7 +81,7 @@ class Three:
 
 
 def served_ids(member: Member) -> set[int]:
-    """Returns the ids of the members that have served, as far as `member` knows."""
+    """Returns the ids of the members that have published client URLs, according to `member`."""
     return {one.member_id for one in member.admin.members() if one.client_urls}
 
 
@@ -118,7 +121,7 @@ def test_a_cluster_that_is_bootstrapped_again_has_a_different_id(tmp_path: Path)
 
 
 async def an_impostor_is_refused(three: Three) -> None:
-    """A caller claims the name of a stopped member, but does not answer at that member's address."""
+    """Checks that a request to replace a stopped member is refused unless the sender is at that member's address."""
     old = await three.erase("c")
     former = {"member_id": old.member_id, "name": "c", "peer_urls": old.peer_urls, "is_learner": False}
     dialer = Dialer(peer_tls_of(three.config("c")))
@@ -129,7 +132,10 @@ async def an_impostor_is_refused(three: Three) -> None:
 
 
 async def a_crash_interrupts_the_replacement(three: Three) -> None:
-    """The replacement of a member crashes after the removal of its old id, or after the addition of the new one."""
+    """Checks that a member with erased data rejoins, even if it crashed while its old id was being replaced.
+
+    The crash comes after the removal of the old id, or after the addition of the new id.
+    """
     for is_added in (False, True):
         # Erase the leader. A leader that has just made two snapshots would wait half a minute before the third.
         name = max(three.members, key=lambda one: three.members[one].is_leader)
@@ -147,7 +153,10 @@ async def a_crash_interrupts_the_replacement(three: Three) -> None:
 
 
 async def two_wait_for_a_majority(three: Three) -> None:
-    """Two erased members do not bootstrap a second cluster. They join once the survivor forces a new one."""
+    """Checks that two members with erased data do not bootstrap a second cluster.
+
+    They join the third member once that member restarts with --force-new-cluster.
+    """
     old_ids = {(await three.erase(name)).member_id for name in "bc"}
     starts = [three.group.create_task(three.start(name)) for name in "bc"]
     await until(lambda: all(read_previous_member(three.folder / name) for name in "bc"))

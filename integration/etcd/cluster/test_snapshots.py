@@ -27,13 +27,16 @@ PUTS_IN_ONE = 50
 CALLERS = 16
 CATCH_UP_S = 120.0
 FLAGS = ["--snapshot-count=50", "--snapshot-catchup-entries=10"]
-"""Concurrent writes share one log entry, so the log must be short if it is not to retain all of the tests' writes."""
+"""Flags that keep the Raft log very short, so that a member that missed writes needs a snapshot.
+
+Concurrent writes share one log entry, so a longer log could hold all writes of a test.
+"""
 RECEIVING = "receiving database snapshot"
 APPLIED = "applied snapshot"
 DISCONNECT_BYTES = 4 << 20
-"""The snapshot has about 10 MiB."""
+"""The number of bytes after which a test breaks the transfer of a snapshot. The snapshot has about 10 MiB."""
 DISK_MIB = 320
-"""Space for three log segments, two copies of the store, and the reserve that a receiver leaves for the log."""
+"""The size of a member's disk: three WAL segments, two copies of the store, and the space reserved for the WAL."""
 
 
 @pytest.fixture

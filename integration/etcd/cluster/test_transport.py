@@ -148,7 +148,7 @@ async def test_a_peer_that_does_not_belong_is_refused_and_both_sides_log_why() -
 
 @on_uvloop
 async def test_an_unknown_member_is_answered_at_the_urls_that_it_announces() -> None:
-    """A new member may already be the leader before its addition reaches the peer's log."""
+    """A new member may become the leader before a peer has received the log entry that adds that member."""
     a, b = Endpoint(1), Endpoint(2)
     a.set_peers(b)
     async with a.served(), b.served():
@@ -172,7 +172,7 @@ async def test_a_connection_outlives_a_change_of_the_peers_urls() -> None:
 
 @on_uvloop
 async def test_invalid_peer_urls_do_not_affect_other_peers() -> None:
-    """`member update` accepts any text. If a URL could crash a member, it would crash all of them."""
+    """`member update` accepts any text as a URL. A URL that could crash one member would crash every member."""
     a, b = Endpoint(1), Endpoint(2)
     b.set_peers(a)
     a.set_peers(b)

@@ -1,8 +1,8 @@
-"""Normalises responses so that those of two servers can be compared byte for byte.
+"""Normalises responses so that the responses of two servers can be compared byte for byte.
 
-It removes the cluster id, the member id, the Raft term and the remaining TTL of a lease. It sorts lists whose order
-etcd does not define, and pairs that tie in a sorted range. If the limit of a range falls among tied pairs, it is
-undefined which of them are returned, so they are masked.
+The cluster id, the member id, the Raft term and the remaining TTL of a lease are removed. Lists whose order etcd does
+not define are sorted, as are key-value pairs that tie in a sorted range. If the limit of a range falls among tied
+pairs, etcd does not define which of them are returned, so those pairs are masked.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ UNDEFINED: Final = b"(others with the same sort key)"
 
 
 def comparable(request: Any, response: Any) -> bytes:
-    """Normalises the response in position and returns it serialised."""
+    """Removes the server-specific parts of the response, in place, and returns the serialised response."""
     for name in ("cluster_id", "member_id", "raft_term"):
         response.header.ClearField(name)
     match response:

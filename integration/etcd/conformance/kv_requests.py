@@ -40,11 +40,11 @@ def prefix_end(key: bytes) -> bytes:
 
 
 def avoid_double_writes(request: rpc.TxnRequest) -> None:
-    """Rewrites a transaction so that it cannot write one key twice and still pass etcd's duplicate check.
+    """Rewrites a transaction to remove the duplicate writes to one key that etcd's validation overlooks.
 
-    That check treats an open range end as an empty interval, and misses a put in a nested transaction whose key a later
-    sibling deletes. The real etcd may then panic, either at once (a put that keeps the value of a key just deleted) or
-    in a range after a compaction.
+    etcd's validation treats an open range end as an empty interval. It also overlooks a put in a nested transaction if
+    a later sibling deletes the key. The real etcd may then panic, either at once (on a put that keeps the value of a
+    key just deleted) or in a range after a compaction.
     """
     has_several = sum(1 for _ in _nested(request)) > 1
     for txn in (request, *_nested(request)):
@@ -151,7 +151,7 @@ class KvRequests:
         return request
 
     def lease_id(self) -> int:
-        """Returns a lease id that scripts sometimes grant, or rarely one that they never grant."""
+        """Returns one of LEASE_IDS, which may have been granted, or rarely an id that is never granted."""
         return LEASE_UNKNOWN if self.chance(0.05) else self.rng.choice(LEASE_IDS)
 
     def put(self) -> rpc.PutRequest:
@@ -227,7 +227,7 @@ class KvRequests:
         return request
 
     def large_txn(self) -> rpc.TxnRequest:
-        """Returns a transaction near the limit on operations. If it is nested, the outer one counts too."""
+        """Returns a transaction near the limit on operations. The limit counts outer and nested operations together."""
         count = TXN_OPERATIONS_MAX + self.rng.choice([-2, -1, 0, 0, 1])
         puts = [rpc.RequestOp(request_put=rpc.PutRequest(key=b"t%03d" % number)) for number in range(count)]
         request = rpc.TxnRequest(success=puts)

@@ -16,7 +16,7 @@ from integration.etcd.conformance.steps import KeepAlive, Settle, Step, Unary, W
 
 CONNECTIONS = 3
 FUTURE_STREAM = 0
-"""The stream for watchers that may start at a future revision. Progress cannot be requested on it."""
+"""The number of the watch stream whose watchers may start at a future revision. It gets no progress requests."""
 STREAMS = 4
 WATCHERS_MAX = 12
 """The number of watchers that a script creates on a stream before it closes the stream."""

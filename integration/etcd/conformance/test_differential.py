@@ -43,7 +43,10 @@ class Pair:
         self.servers = [RealEtcd(folder / "etcd"), ours(folder / "ours")]
 
     def play(self, script: Sequence[Step]) -> list[Record]:
-        """Returns each server's responses, followed by its contents after a restart (a kill for etcdcore)."""
+        """Runs the script on both servers. Returns each server's responses, followed by its contents after a restart.
+
+        For the restart, etcdcore is killed instead of stopped.
+        """
         try:
             for server in self.servers:
                 server.child.spawn()
@@ -91,7 +94,7 @@ def show(step: Step, answer: str | bytes) -> str:
 
 
 class Search:
-    """Runs scripts, each on fresh servers in a new folder."""
+    """Finds and minimises differences between etcdcore and etcd. Each script runs on fresh servers in a new folder."""
 
     def __init__(self, folder: Path) -> None:
         self._folders: Iterator[Path] = (folder / str(number) for number in itertools.count())

@@ -1,4 +1,4 @@
-"""Fixed scripts for what the random ones omit: gaps in etcd's validation, large events and short leases."""
+"""Compares etcdcore with etcd where the random tests do not: gaps in validation, large events and short leases."""
 
 from __future__ import annotations
 

@@ -180,11 +180,13 @@ class WatchStream:
         return await self.wait(lambda: self.log.created_count > before)
 
     async def release_compacted(self) -> bool:
-        """Waits until the newest watcher is cancelled for starting below the compacted revision. Returns True if it
-        was.
+        """Waits until the server cancels the newest watcher, which starts below the compacted revision.
+
+        Returns True if the server cancelled the watcher.
 
         etcd keeps an entry for such a watcher, which reserves its id and blocks progress responses. So this method also
-        cancels it explicitly. etcd confirms that, and etcdcore, which has already dropped the watcher, ignores it.
+        sends a cancel request. etcd confirms the request. etcdcore has already dropped the watcher, and ignores the
+        request.
         """
         canceled = await self.wait(lambda: bool(self.log.overtaken))
         for watch_id in self.log.overtaken:

@@ -170,7 +170,7 @@ def test_user_add_and_user_passwd_read_passwords_from_stdin(servers: list[EtcdSe
 
 
 def test_a_transaction_needs_the_permissions_of_all_its_operations(servers: list[EtcdServer]) -> None:
-    """This includes the branch that is not taken, and the keys that a compare or --prev-kv reads."""
+    """Permissions are also needed for the branch that is not taken, and for the keys read by a compare or --prev-kv."""
 
     def play(session: Session) -> None:
         for command in (

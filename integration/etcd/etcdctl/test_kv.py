@@ -128,7 +128,6 @@ def test_compaction_and_reads_of_compacted_revisions_print_the_same(servers: lis
 
 
 def test_put_takes_its_value_from_stdin(servers: list[EtcdServer]) -> None:
-    """As in `etcdctl put key < file`."""
 
     def play(session: Session) -> None:
         session.run("put a", stdin="from stdin\n")

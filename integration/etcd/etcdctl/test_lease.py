@@ -49,7 +49,7 @@ def test_lease_commands_print_the_same(servers: list[EtcdServer]) -> None:
 
 
 def test_lock_admits_one_holder_at_a_time(servers: list[EtcdServer]) -> None:
-    """Also runs a command under the lock."""
+    """The test also covers the form of `etcdctl lock` that runs a command while it holds the lock."""
 
     def play(session: Session) -> None:
         with session.background("lock name") as first:

@@ -80,7 +80,7 @@ def test_member_commands_print_the_same(servers: list[EtcdServer]) -> None:
 
 
 def test_snapshot_save_writes_a_complete_file(servers: list[EtcdServer]) -> None:
-    """The tests in integration/etcd/snapshot restore such files."""
+    """Restoring a saved snapshot is tested in integration/etcd/snapshot."""
 
     def play(session: Session) -> None:
         for number in range(20):
@@ -147,14 +147,14 @@ def test_an_alarm_stops_puts_until_it_is_disarmed(servers: list[EtcdServer]) -> 
 
 
 def test_check_perf_runs_to_its_end_without_a_failed_request(our_etcd: EtcdServer) -> None:
-    """Runs the small load for a minute. The verdicts on speed belong to the benchmark (`etcd_run --check-perf`)."""
+    """Runs `etcdctl check perf` with its small load for a minute. Speed is checked only by `etcd_run --check-perf`."""
     verdicts = Etcdctl.of(our_etcd).check_perf("s")
     # etcdctl reports failed requests before the throughput.
     assert re.match(r"(PASS|FAIL): Throughput ", verdicts[0]), verdicts
 
 
 def test_check_datascale_reads_the_memory_from_the_metrics(etcd: EtcdServer) -> None:
-    """The command writes 10,000 pairs of 1 KiB, reports the growth of the process, and deletes them."""
+    """The command writes 10,000 keys of 1 KiB, reports the server's memory growth, and deletes the keys."""
     etcdctl = Etcdctl.of(etcd)
     answer = etcdctl.run("check", "datascale", "--load=s", "--auto-compact", "--auto-defrag", timeout_s=120)
     assert answer.status == 0 and "PASS: Approximate system memory used" in answer.output, answer.output + answer.errors

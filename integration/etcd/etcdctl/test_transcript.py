@@ -1,4 +1,4 @@
-"""A transcript hides measured figures whatever their digits are, and keeps the TTL of a lease."""
+"""Tests that recorded etcdctl output masks sizes and times of any value, but keeps the TTL of a lease."""
 
 import pytest
 

@@ -132,7 +132,7 @@ class RecordingClient:
         return True
 
     async def compact(self, revision: int) -> None:
-        """Requests a compaction and ignores errors. The watches and reads that it affects report it themselves."""
+        """Requests a compaction and ignores errors. The affected watches and reads record its effect."""
         try:
             request = rpc_pb2.CompactionRequest(revision=revision)
             await self._unary("KV/Compact", request, rpc_pb2.CompactionResponse)
@@ -187,8 +187,8 @@ class _Watch:
 class Watcher:
     """Keeps a stream of watches running across disconnects and compactions, with new records for each connection.
 
-    The templates define the keys and start revisions. A watch resumes after the last revision that it is known to have
-    reached: that of a complete response with events, or of a progress response.
+    The templates define the keys and start revisions. After a reconnect, a watch resumes after the revision of its last
+    complete response with events or of its last progress response.
     """
 
     def __init__(self, address: str, templates: Sequence[WatchRecord], progress_s: float, fragments: bool) -> None:

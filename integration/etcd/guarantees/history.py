@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 NEVER = 1 << 62
-"""The return time of an operation with an unknown result. It may take effect at any later time, or never."""
+"""The return time of an operation with an unknown result. Such an operation may take effect at any time, or never."""
 OPEN_END = b"\0"
 
 
@@ -123,7 +123,11 @@ class Compaction:
 
 @dataclass(slots=True)
 class WatchRecord:
-    """One watch on one connection. `first_revision` is the requested one, or the creation header's revision plus 1."""
+    """What one watch received on one connection.
+
+    `first_revision` is the requested start revision. If none was requested, it is the revision in the header of the
+    created response, plus 1.
+    """
 
     key: bytes
     range_end: bytes

@@ -24,7 +24,10 @@ from integration.etcd.guarantees.history import (
 )
 
 STEPS_MAX = 2_000_000
-"""The search is exponential in the number of overlapping operations. No history here comes near this limit."""
+"""The most steps that the search may take. Its cost is exponential in the number of overlapping operations.
+
+No history in these tests comes near the limit.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +109,10 @@ def is_linearizable(key: bytes, operations: Sequence[Operation], before: Pair | 
 
 
 def _candidates(ordered: Sequence[Operation], done: int) -> list[int]:
-    """Returns the positions of the operations that may come next: those called before any remaining one returned."""
+    """Returns the positions of the operations that may be linearized next.
+
+    An operation qualifies if it was called before the first of the remaining operations returned.
+    """
     found: list[int] = []
     first_return = NEVER + 1
     position = 0

@@ -27,11 +27,11 @@ from integration.etcd.guarantees.history import (
 
 @dataclass(slots=True)
 class Replay:
-    """The reconstructed history.
+    """The history of revisions, reconstructed from what clients received.
 
-    `events` has the events of each revision, with their previous pairs. `violations` lists the responses that fit no
-    order. `settled` has the operations. One with an unknown result gets the revision that was matched to it, or is
-    omitted.
+    `events` has the events of each revision, with the previous key-value pairs. `violations` lists the responses that
+    no order of writes explains. `settled` has the operations. An operation with an unknown result is given the revision
+    that was matched to it, and is omitted if none was.
     """
 
     first_revision: int
@@ -122,7 +122,7 @@ def _apply(change: _Change, revision: int, now: dict[bytes, Pair]) -> Event:
 
 
 def _observed(watches: Sequence[WatchRecord]) -> dict[int, list[_Change]]:
-    """Returns the changes of each revision, as delivered by the watch that saw the most of them."""
+    """Returns the changes of each revision, taken from the watch that received the most events for that revision."""
     found: dict[int, list[_Change]] = {}
     for watch in watches:
         of_watch: dict[int, list[_Change]] = {}
@@ -143,7 +143,10 @@ def _observed(watches: Sequence[WatchRecord]) -> dict[int, list[_Change]]:
 def _take_unknown(
     unknown: list[Operation], changes: list[_Change], revision: int, now: dict[bytes, Pair]
 ) -> Operation | None:
-    """Removes and returns the earliest operation that could have made these changes. Candidates differ only in time."""
+    """Removes from `unknown` and returns the earliest operation that could have made these changes, or returns None.
+
+    Any other matching operation has the same effect, and differs only in its call time.
+    """
     for position, operation in enumerate(unknown):
         if operation.result is not None and operation.result.revision < revision:
             continue

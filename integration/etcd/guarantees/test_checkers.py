@@ -62,7 +62,10 @@ def events_of(operations: list[Operation]) -> dict[int, tuple[Event, ...]]:
 
 
 def clean_watch() -> tuple[WatchRecord, Replay]:
-    """Returns a correct watch of all keys with previous pairs, and the replay. Progress follows revisions 4 and 6."""
+    """Returns a correct record of a watch on all keys, and the reconstructed history that it must match.
+
+    The watch has previous key-value pairs, and progress responses after revisions 4 and 6.
+    """
     events = events_of(clean_operations())
     deliveries = [Delivery(3, events[2]), Delivery(3, events[3]), Delivery(4, events[4]), Delivery(4)]
     deliveries += [Delivery(6, events[5] + events[6]), Delivery(6)]
@@ -130,7 +133,7 @@ def test_a_missing_revision_is_found() -> None:
 
 
 def test_a_progress_response_that_overtakes_an_event_is_found() -> None:
-    """See etcd issue 15220. An overtaken event is late if it still arrives, and missing otherwise."""
+    """Imitates etcd issue 15220. The overtaken event counts as late if it still arrives, else as missing."""
     watch, truth = clean_watch()
     watch.deliveries[3] = Delivery(5)
     assert guarantees(watch, truth) == {"bookmarkable"}

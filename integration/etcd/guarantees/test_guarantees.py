@@ -108,7 +108,7 @@ def test_the_guarantees_hold_across_kills_during_defragmentation_and_snapshots(
 
 
 def test_a_watcher_overtaken_by_a_compaction_restarts_and_gets_progress(etcd: EtcdServer) -> None:
-    """Tests the recording client itself. A second watch on the same stream is not affected by the compaction."""
+    """Tests the test suite's own `Watcher`. The compaction must not affect a second watch on the same stream."""
 
     async def run() -> list[int]:
         client = RecordingClient(etcd.address, [])
@@ -133,7 +133,7 @@ def test_a_watcher_overtaken_by_a_compaction_restarts_and_gets_progress(etcd: Et
 
 
 def test_the_checkers_find_a_write_removed_from_a_real_history(etcd: EtcdServer) -> None:
-    """They must also find a missing and a reordered watch response."""
+    """The checkers must also detect a missing watch response and a reordered watch response."""
 
     async def disturb() -> None:
         await asyncio.sleep(4.0)

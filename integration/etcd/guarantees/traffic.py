@@ -34,7 +34,7 @@ RETRY_S = 0.1
 KEPT_REVISIONS = 40
 DRAIN_S = 120.0
 OPERATIONS_MIN = 300
-"""The fewest responses that make a run meaningful. A busy two-core machine makes a thousand in four seconds."""
+"""The fewest responses that make a run meaningful. A busy two-core machine yields a thousand in four seconds."""
 
 
 @dataclass(slots=True)
@@ -48,7 +48,10 @@ class Recording:
 
 
 class Traffic:
-    """A random workload that runs while `disturb` kills or pauses the server. `disturb` must leave it running."""
+    """A random workload that runs while `disturb` kills or pauses the server.
+
+    The server must be running again when `disturb` returns.
+    """
 
     def __init__(self, address: str, seed: int) -> None:
         self._address = address

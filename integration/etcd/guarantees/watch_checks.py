@@ -49,7 +49,7 @@ def _check_order(watch: WatchRecord) -> Iterator[tuple[str, str]]:
     bookmark = 0
     seen: set[tuple[bytes, int]] = set()
     ended_revision = 0
-    """The last revision of the previous delivery, or 0 if that was a fragment. No more events may have this revision.
+    """The last revision of the previous response, or 0 if that was a fragment. No later event may have this revision.
     """
     for delivery in watch.deliveries:
         if delivery.compact_revision:
@@ -81,7 +81,7 @@ def _check_order(watch: WatchRecord) -> Iterator[tuple[str, str]]:
 
 
 def _check_completeness(watch: WatchRecord, truth: Replay) -> Iterator[tuple[str, str]]:
-    """Checks that every matching event from the first revision to the last one reached was delivered."""
+    """Checks that the watch received every matching event, from its start to the last revision it reached."""
     delivered: set[tuple[bytes, int]] = set()
     reached = 0
     of_reached: list[bytes] = []

@@ -13,7 +13,7 @@ from integration.etcd.http2.echo_process import EchoProcess
 
 @pytest.fixture(scope="module", params=["ours", "grpcio"])
 def echo(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[EchoProcess]:
-    """An echo server that a module's tests share, once for each transport."""
+    """An echo server that a module's tests share. The tests run on our gRPC server and on grpcio's."""
     with EchoProcess(request.param, tmp_path_factory.mktemp("echo")) as started:
         yield started
 

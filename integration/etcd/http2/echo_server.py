@@ -22,7 +22,7 @@ from etcdcore.rpc.listener import ALPN_PROTOCOLS, Listener
 from integration.etcd.http2.echo_service import echo_table
 
 STOP_GRACE_S = 3.0
-"""The default of --stop-grace."""
+"""The default of --stop-grace: how long open calls may continue after the server is asked to stop."""
 
 
 @final

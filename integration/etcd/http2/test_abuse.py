@@ -141,7 +141,7 @@ def test_pings_between_responses_are_allowed(server: EchoProcess) -> None:
 
 
 def test_rapid_resets_close_the_connection(server: EchoProcess) -> None:
-    """CVE-2023-44487."""
+    """Covers CVE-2023-44487, in which a client opens and resets streams in a loop."""
     with RawConnection(server.port) as connection:
         ended = flood(
             connection,
@@ -165,7 +165,7 @@ def test_a_flood_of_empty_data_frames_closes_the_connection(server: EchoProcess)
 
 @pytest.mark.parametrize("part", [b"", b"\x00\x01a\x01b" * 1000], ids=["empty", "long"])
 def test_endless_continuations_close_the_connection(server: EchoProcess, part: bytes) -> None:
-    """CVE-2024-27316."""
+    """Covers CVE-2024-27316, in which a client never ends a header block."""
     with RawConnection(server.port) as connection:
         connection.send(encode_frame(HEADERS, 0, 1, b"\x82"))
         ended = flood(connection, lambda number: encode_frame(CONTINUATION, 0, 1, part))
@@ -173,7 +173,7 @@ def test_endless_continuations_close_the_connection(server: EchoProcess, part: b
 
 
 def test_a_header_bomb_is_refused_and_the_connection_lives(server: EchoProcess) -> None:
-    """CVE-2016-6581: many references to one large field of the table."""
+    """Covers CVE-2016-6581, in which a header block refers many times to one large entry of the HPACK table."""
     bomb = b"\x83\x86\x44\x05/test\x40\x01a\x7f\xa1\x1e" + b"v" * 4000 + b"\xbe" * 8000
     with RawConnection(server.port) as connection:
         connection.send(encode_frame(HEADERS, 5, 1, bomb))
@@ -201,7 +201,10 @@ def test_only_the_streams_past_the_limit_are_refused(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("repetition", range(3))
 def test_unfinished_messages_are_bounded_by_the_connection(server: EchoProcess, repetition: int) -> None:
-    """Starts forty calls of almost 2 MiB. Those past the 64 MiB limit fail, and repeating the test shows no leak."""
+    """Starts forty calls with incomplete messages of almost 2 MiB. The calls beyond the connection's 64 MiB limit fail.
+
+    The test is repeated, to show that no memory leaks.
+    """
     before = server.memory_bytes()
     with RawConnection(server.port, settings=((SETTINGS_INITIAL_WINDOW_SIZE, 1 << 20),)) as connection:
         size = (2 << 20) - 100
@@ -217,7 +220,9 @@ def test_unfinished_messages_are_bounded_by_the_connection(server: EchoProcess, 
 
 
 def test_a_client_with_closed_windows_uses_bounded_memory(server: EchoProcess) -> None:
-    """Backpressure holds back the responses first, then the calls, then the socket."""
+    """The client's flow-control window is zero. The server must stop sending, then stop starting calls, then stop
+    reading.
+    """
     before = server.memory_bytes()
     with RawConnection(server.port, settings=((SETTINGS_INITIAL_WINDOW_SIZE, 0),)) as connection:
         connection.socket.settimeout(1.0)
@@ -268,7 +273,7 @@ def test_concurrent_plain_http_requests_are_bounded(server: EchoProcess) -> None
 
 @pytest.mark.parametrize("repetition", range(3))
 def test_unread_request_bodies_are_bounded(server: EchoProcess, repetition: int) -> None:
-    """`/slow` reads no body. Each stream may fill its window, but their total is limited."""
+    """The `/slow` handler never reads its request body. Each stream may fill its window, but the total is limited."""
     before = server.memory_bytes()
     with RawConnection(server.port) as connection:
         block, piece = b"\x83\x86\x44\x05/slow", bytes(16_384)

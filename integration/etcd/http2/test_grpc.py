@@ -1,4 +1,4 @@
-"""Tests gRPC from the client's side on both transports. Source: grpc/doc/PROTOCOL-HTTP2.md."""
+"""Tests our gRPC server and grpcio's server from the client's side. Source: grpc/doc/PROTOCOL-HTTP2.md."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def refusal(call: Callable[[], object]) -> tuple[grpc.StatusCode, str]:
 
 
 def wait_for_count(channel: grpc.Channel, method: str, at_least: int) -> int:
-    """Polls a counting method until it reaches `at_least`, and returns the count."""
+    """Polls a gRPC method that returns a counter, until the counter reaches `at_least`. Returns the counter."""
     wait_until(lambda: int(ask(channel, method)) >= at_least, TIMEOUT_S, f"{method} reaches {at_least}")
     return int(ask(channel, method))
 
@@ -119,7 +119,7 @@ def test_a_lost_connection_cancels_its_calls(echo: EchoProcess, channel: grpc.Ch
     before = int(ask(channel, "CountCancelled"))
     options = [("grpc.use_local_subchannel_pool", 1)]
     other = grpc.insecure_channel(f"127.0.0.1:{echo.port}", options=options)
-    ask(other, "Echo")  # connects: calls that wait for a connection are sent in any order
+    ask(other, "Echo")  # This call opens the connection. Calls that wait for a connection would be sent in any order.
     waiting = [other.unary_unary(SERVICE + "Silent").future(b"") for _ in range(5)]
     ask(other, "Echo")  # The reply shows that the server has received the calls.
     other.close()
@@ -166,7 +166,7 @@ def test_a_server_stream_sends_everything_in_order(channel: grpc.Channel) -> Non
 
 
 def test_a_slow_reader_holds_its_stream_back(echo: EchoProcess, channel: grpc.Channel) -> None:
-    """The method could send 2 GB. The server produces only what the windows allow, and serves other calls."""
+    """The stream has 2 GB to send. The server must obey flow control, and must still serve other calls."""
     ask(channel, "Echo")
     before, sent_before = echo.memory_bytes(), int(ask(channel, "CountSent"))
     answers = channel.unary_stream(SERVICE + "Flood")(b"200000 10000", timeout=TIMEOUT_S)

@@ -93,7 +93,7 @@ def test_a_token_without_a_usable_size_is_refused(target: str, registry: Etcdctl
 
 @pytest.mark.parametrize("target", target_names())
 def test_three_members_find_each_other(target: str, registry: Etcdctl, tmp_path: Path) -> None:
-    """They know only the token, and start at different times."""
+    """The members know only the discovery token, not each other's addresses, and start at different times."""
     registry("put", f"{REGISTRY}/three-{target}/_config/size", "3")
     flags = _flags(registry, f"three-{target}")
     servers = [_Discovered(target, tmp_path / name, *flags, f"--name={name}").server for name in ("m1", "m2", "m3")]

@@ -95,7 +95,7 @@ def test_revoked_certificates_and_wrong_names_are_rejected(
         for pair in (bob, eve):
             assert _etcdctl(server, authority, pair).run("get", "a", *SHORT_TIMEOUTS).status != 0
         if target == "etcd" and is_grpc_only:
-            return  # There the gRPC library does the handshake, and logs a different message.
+            return  # On a gRPC-only port the gRPC library does the handshake, and logs a different message.
         text = "rejected connection on client endpoint"
         wait_until(lambda: text in server.child.log_text(), 60, "the rejection is logged with etcd's message")
         line = next(line for line in server.child.log_text().splitlines() if text in line)
@@ -139,7 +139,7 @@ def _handshake(client: socket.socket, context: ssl.SSLContext) -> None:
 
 @pytest.mark.parametrize("target", target_names())
 def test_a_new_certificate_is_used_without_a_restart(target: str, authority: Authority, tmp_path: Path) -> None:
-    """See etcd's TestTLSReload."""
+    """Corresponds to etcd's integration test TestTLSReload."""
     with TARGETS[target](tmp_path / "server", certificates=_certificates(authority)) as server:
         address = ("127.0.0.1", server.client_port)
         before = ssl.get_server_certificate(address)

@@ -1,4 +1,4 @@
-"""Tests which certificates a CA file trusts, at the ports, in the proxy and in discovery, on etcd and on etcdcore."""
+"""Tests which certificates etcd and etcdcore accept for a given CA file: on ports, in the proxy and in discovery."""
 
 import ssl
 import urllib.request
@@ -15,7 +15,11 @@ ANCHORS = ["root without key usage", "intermediate alone", "trusted certificate"
 
 
 class Site:
-    """A test PKI. `issuer` signs the certificates, `sibling` is an untrusted intermediate, and `ca_file` is tested."""
+    """The CAs and certificates of one test.
+
+    `issuer` signs the server's and the client's certificate. `sibling` is an intermediate CA under the same root.
+    `ca_file` holds the issuer's certificate in the form that `anchor` selects.
+    """
 
     def __init__(self, folder, anchor):
         root = Authority(folder / "root", "root")

@@ -1,4 +1,4 @@
-"""Tests `zkbridge serve --etcd-addr`, with which the member that stores the znodes also serves etcd's API."""
+"""Tests `zkbridge serve --etcd-addr`, which makes a zkbridge server also serve etcd's API on the same data."""
 
 import asyncio
 import time
@@ -200,7 +200,7 @@ def test_a_start_fails_on_a_bad_key_and_succeeds_after_etcdcore_deletes_it(bridg
 
 
 def test_etcd_clients_and_kazoo_work_side_by_side(bridge: Bridge) -> None:
-    """Both write concurrently. Each sees all its own writes, and the zxids follow the order of creation."""
+    """Both clients write concurrently. Each sees all its own writes, and the zxids follow the order of creation."""
 
     async def scenario(client: Client) -> None:
         async def foreign() -> None:
@@ -223,7 +223,10 @@ def test_etcd_clients_and_kazoo_work_side_by_side(bridge: Bridge) -> None:
 
 
 def test_every_field_that_a_foreign_put_changes_is_the_same_before_and_after_a_restart(bridge: Bridge) -> None:
-    """Covers the ACL, versions, times, owner, child counter and session password."""
+    """An etcd client overwrites the keys that store a znode's ACL, versions, times, owner and child counter.
+
+    The client also overwrites a session's password.
+    """
     bridge.kazoo.create("/a", b"data")
     bridge.kazoo.create("/a/child", b"")
     owner = RawClient(int(bridge.server.hosts.rpartition(":")[2]))

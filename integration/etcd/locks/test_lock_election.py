@@ -13,7 +13,9 @@ from integration.peers.etcd import TARGETS, target_names
 LONG_S = 60
 SHORT_S = 0.6
 TIMED_OUT = (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED)
-"""The codes of an expired deadline: the first if the client's timer fires first, the second if the server resets first.
+"""The status codes of a call whose deadline expired.
+
+The code is DEADLINE_EXCEEDED if the client's timer fires first, and CANCELLED if the server resets the stream first.
 """
 
 

@@ -19,7 +19,10 @@ from tests.waiting import wait_until
 LISTEN_S = 60
 OURS = [*our_python(), "-m", "etcdcore"]
 LEFT_OUT = {"insecure-skip-tls-verify", "experimental-leasing-prefix", "experimental-serializable-ordering"}
-"""Flags that etcdcore rejects, so that no user relies on a missing feature. grpcio cannot skip TLS verification."""
+"""The flags of etcd's proxies that etcdcore does not implement, and rejects instead of ignoring.
+
+For example, grpcio cannot skip TLS verification.
+"""
 
 
 def _commands() -> dict[str, list[str]]:
@@ -27,7 +30,10 @@ def _commands() -> dict[str, list[str]]:
 
 
 def _listening(kind: str, port: int) -> list[str]:
-    """Returns the listening flags. etcd's grpc-proxy dials its advertised address, so that must be set too."""
+    """Returns the flags that make the proxy listen on `port`.
+
+    etcd's grpc-proxy connects to its own advertised address, so the flags set that address too.
+    """
     names = ["listen-addr", "advertise-client-url"] if kind == "grpc-proxy" else ["listen-addr"]
     return [f"--{name}=127.0.0.1:{port}" for name in names]
 

@@ -73,7 +73,9 @@ def test_the_gateway_reports_a_port_in_use_and_exits_cleanly_on_a_signal(our_etc
 
 
 def test_a_connection_that_arrives_during_shutdown_causes_no_error() -> None:
-    """Whichever event-loop iteration it arrives in, the loop's exception handler is not called."""
+    """The connection may arrive in any event-loop iteration of the shutdown, and must never cause an unhandled
+    exception.
+    """
 
     async def connect_at_the_end(iterations: int) -> list[object]:
         faults: list[object] = []

@@ -329,7 +329,7 @@ def test_the_go_clients_suite_passes_through_the_proxy(etcd: EtcdServer, proxy: 
 
 
 def test_a_cancellation_carries_the_last_header_sent_to_the_watcher(proxy: Front) -> None:
-    """etcd's proxy does the same."""
+    """etcd's own gRPC proxy behaves in the same way."""
     with proxy.channel() as channel:
         stream = Stream(channel, WATCH, rpc_pb2.WatchResponse)
         created = watch(stream, b"key")

@@ -89,7 +89,7 @@ def test_our_save_and_etcdctls_produce_the_same_status(etcd: EtcdServer, tmp_pat
 
 
 def test_our_reader_refuses_the_file_of_a_running_etcd_and_reads_that_of_a_stopped_one(real_etcd: RealEtcd) -> None:
-    """Unlike a snapshot, this file has free pages and unused space at its end."""
+    """Unlike a snapshot, the db file in etcd's data directory has free pages, and unused space at its end."""
     make_history(real_etcd)
     path = real_etcd.data_dir / "member" / "snap" / "db"
     refused = etcdcore("snapshot", "status", str(path))

@@ -120,7 +120,10 @@ def test_a_real_etcds_data_directory_moves_to_ours(real_etcd: RealEtcd, tmp_path
 
 @pytest.mark.parametrize("source_kind", list(TARGETS))
 def test_bump_revision_has_the_same_effect_on_both(source_kind: str, tmp_path: Path) -> None:
-    """The flag keeps revisions from going back for watch caches. All history is compacted, and the hashes agree."""
+    """`--bump-revision` keeps clients from seeing the revision decrease after a restore.
+
+    Both servers must treat all earlier history as compacted, and must report the same hash.
+    """
     with TARGETS[source_kind](tmp_path / "source") as source:
         compacted, contents, snapshot = contents_and_snapshot(source, tmp_path)
     observed = []
@@ -175,7 +178,7 @@ def test_the_restored_member_has_new_ids_the_same_from_both_tools(
 
 @pytest.mark.parametrize("source_kind", list(TARGETS))
 def test_alarms_survive_a_restore_as_with_etcdutl(source_kind: str, tmp_path: Path) -> None:
-    """An alarm names a member that no longer exists. Writes are refused until the operator disarms it."""
+    """A restored alarm has the id of a member that no longer exists. Writes fail until the alarm is disarmed."""
     with TARGETS[source_kind](tmp_path / "source") as source, Caller(source) as caller:
         request = rpc_pb2.AlarmRequest(action="ACTIVATE", memberID=77, alarm="NOSPACE")
         activate = caller.channel.unary_unary("/etcdserverpb.Maintenance/Alarm")
@@ -223,7 +226,7 @@ def test_a_directory_restored_by_etcdutl_is_refused_with_the_command_to_convert_
 
 
 def test_both_tools_log_the_same_new_member(real_etcd: RealEtcd, tmp_path: Path) -> None:
-    """Scripts read the ids from this log line. The test also puts a flag before the subcommand."""
+    """Scripts read the ids from the restore tool's log. The test also checks that a flag may precede the subcommand."""
     snapshot = save(real_etcd, tmp_path / "snapshot.db")
     logged = []
     for name, tool in (("etcdutl", etcdutl), ("etcdcore", etcdcore)):

@@ -138,7 +138,7 @@ def _held_open(requests: Iterator[bytes]) -> Iterator[bytes]:
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """All that clients can read. `pairs` (by revision) and `events` both start at the compacted revision."""
+    """Everything that clients can read from a server, from the compacted revision on. `pairs` is keyed by revision."""
 
     revision: int
     pairs: dict[int, list[kv_pb2.KeyValue]]

@@ -26,7 +26,7 @@ class Pair:
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
-    """Both servers, shared by a module's tests. Each test must leave the two in the same state."""
+    """etcdcore and the real etcd, shared by a module's tests. Each test must leave both with the same data."""
     folder = tmp_path_factory.mktemp("pair")
     with OurEtcd(folder / "ours") as ours, RealEtcd(folder / "real") as real:
         yield Pair(HttpClient(ours), HttpClient(real))
@@ -34,5 +34,5 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
 
 @pytest.fixture
 def http(etcd: EtcdServer) -> HttpClient:
-    """An HTTP client of a fresh server, once for each target."""
+    """An HTTP client of a fresh server. The test runs once on etcdcore and once on the real etcd."""
     return HttpClient(etcd)

@@ -83,7 +83,7 @@ def test_the_whitelist_holds_over_plain_http2_too(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("path", "first"), [("/v3/kv/range", b"100 Continue"), ("/nope", b"404 Not Found")])
 def test_expect_100_continue_is_answered_before_the_body_is_sent(etcd: EtcdServer, path: str, first: bytes) -> None:
-    """curl sends this header before a large body, and waits a second for the answer."""
+    """curl sends `Expect: 100-continue` before a large body, and waits up to a second for the server's answer."""
     head = f"POST {path} HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\nExpect: 100-continue\r\n\r\n"
     with socket.create_connection(("127.0.0.1", etcd.client_port), timeout=60) as connection:
         connection.sendall(head.encode())

@@ -122,7 +122,10 @@ def test_endless_bodies_use_bounded_memory(http: HttpClient) -> None:
 
 
 def test_a_watcher_that_never_reads_costs_a_bounded_amount(http: HttpClient) -> None:
-    """Once its socket, its queue and the stream's outbox are full, it is served from history (docs/etcd-api.md)."""
+    """When the watcher's buffers are full, the server stops queueing events and later reads them from its history.
+
+    See docs/etcd-api.md.
+    """
     create = json.dumps({"create_request": {"key": b64("k")}}).encode()
     with socket.create_connection(("127.0.0.1", http.server.client_port), timeout=60) as connection:
         head = f"POST /v3/watch HTTP/1.1\r\nHost: a\r\nContent-Length: {len(create)}\r\n\r\n".encode()

@@ -174,7 +174,7 @@ def value_of(http: HttpClient, sample: str) -> float:
 
 
 def test_counters_move_alike(pair: Pair) -> None:
-    """Compares the increments from a put, a range, a delete, a transaction, a grant and a revocation."""
+    """Compares how much each server's counters grow after a put, range, delete, txn, lease grant and revoke."""
     samples = [
         "etcd_mvcc_put_total",
         "etcd_mvcc_delete_total",

@@ -16,7 +16,7 @@ from integration.peers.requirements import require_program
 from tests.certificates import Authority
 
 NAME_REFUSED = re.compile("common ?name", re.IGNORECASE)
-"""Both servers give the certificate's common name as the reason, each in its own sentence."""
+"""Matches the error of both servers when they refuse a certificate for its common name. Their wording differs."""
 
 
 @pytest.fixture(params=target_names())

@@ -84,7 +84,7 @@ def _build(base: Path) -> None:
 
 
 def _fetch(work: Path) -> None:
-    """Downloads the source package with private source lists, since the machine's may list only binary packages."""
+    """Downloads the Debian source package. Uses its own apt source lists, as the machine's may lack `deb-src` lines."""
     for name in ("parts", "lists"):
         (work / name).mkdir()
     for path in [*SOURCE_LISTS.glob("sources.list.d/debian.sources"), *SOURCE_LISTS.glob("sources.list")]:

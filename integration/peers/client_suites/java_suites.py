@@ -57,7 +57,7 @@ class JavaTests:
     """The results of a run, by `Class.method`. A class whose setup failed is listed under its own name."""
 
     endings: Mapping[str, str]
-    """pass, fail or skip."""
+    """The outcome of each test: pass, fail or skip."""
     output: str
 
     def check_all_pass(self, count_min: int) -> None:
@@ -69,7 +69,10 @@ class JavaTests:
 
 
 def install() -> str:
-    """Compiles our replacement classes unless they are cached. Returns the class path, with them before the jars."""
+    """Compiles the Java classes that start our servers for the suites, unless they are cached.
+
+    Returns a class path in which those classes precede the suites' jars.
+    """
     jars = maven.install_jars("suites", JARS)
     sources = sorted(SOURCES.rglob("*.java"))
     digest = hashlib.sha256(str(jars).encode() + b"".join(source.read_bytes() for source in sources)).hexdigest()[:12]

@@ -30,7 +30,7 @@ class ManagedServer:
 
     @property
     def address(self) -> str:
-        """host:port."""
+        """The server's `host:port` for clients without TLS."""
         return self.server.address
 
     @property
@@ -106,7 +106,7 @@ class ZookeeperCluster:
         return iter(self._servers)
 
     def start(self) -> None:
-        """Starts all stopped servers at once, since a single one may not reach a quorum."""
+        """Starts all stopped servers at once, because a server cannot serve until a quorum is running."""
         started = [server.server for server in self if not server.running]
         for server in started:
             server.child.spawn()

@@ -32,14 +32,17 @@ SUPER_DIGEST: Final = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
 START_TIMEOUT_S: Final = 60
 RETRY_DELAY_S: Final = 1.0
 WAIT_TIMEOUT_S: Final = 5
-"""How long a request waits for the previous test to release the stage. After that the test needs two servers."""
+"""How long a test's request for a server waits until the shared ensemble is free.
+
+If the ensemble is still in use after that time, the test is assumed to need a second server.
+"""
 DELETES_AT_ONCE: Final = 500
-"""Some tests leave tens of thousands of znodes."""
+"""The most deletes in one multi while the tree is emptied. Some tests leave tens of thousands of znodes."""
 KEPT: Final = {"zookeeper"}
 
 
 class Stage:
-    """Forwards the port of one test at a time to a running ensemble.
+    """Lets tests share one running ensemble, by forwarding the client port of one test at a time to that ensemble.
 
     With `is_spread`, a test's connections go to all members in turn. Otherwise each test uses one member, because most
     suites assume that a client sees another client's write at once, which no ensemble promises across members.
@@ -138,7 +141,7 @@ class Stage:
             await asyncio.wait([gateway])
 
     def clear(self) -> None:
-        """Deletes all znodes and resets the root. Every member has applied that when this returns."""
+        """Deletes all znodes and resets the root znode. Returns after every member has applied these changes."""
         first = self._clients[0]
         first.sync("/")
         while below := [*_below(first, "/"), *_below(first, "/zookeeper/quota")]:

@@ -36,7 +36,7 @@ class SuiteServers:
     """The script and the environment with which a suite starts its servers."""
 
     script: Path
-    """Called as ZooKeeper's own `zkServer.sh start-foreground CONFIG`; see `zk_server`."""
+    """A script that a suite calls in place of ZooKeeper's `zkServer.sh start-foreground CONFIG`. See `zk_server`."""
     environment: Mapping[str, str]
     """The variables that the suite must pass on to the script."""
     stage: Stage
@@ -52,7 +52,7 @@ def is_full_run() -> bool:
 
 
 def member_kind() -> type[QuorumMember]:
-    """Returns our member class, or ZooKeeper's with ZKBRIDGE_TEST_TARGET=zookeeper, to check a failure against it."""
+    """Returns the class of the ensemble's servers: zkbridge's, or ZooKeeper's with ZKBRIDGE_TEST_TARGET=zookeeper."""
     return RealMember if os.environ.get("ZKBRIDGE_TEST_TARGET") == "zookeeper" else OurMember
 
 
@@ -79,7 +79,7 @@ def _ensemble(
 
 @contextmanager
 def suite_servers(folder: Path, settings: Mapping[str, str] | None = None) -> Iterator[SuiteServers]:
-    """Starts a shared ensemble for tests that need one server, and writes the script that starts any other server."""
+    """Starts an ensemble for all single-server tests, and writes the script with which a suite starts servers."""
     kind = member_kind()
     folder.mkdir(parents=True, exist_ok=True)
     script = folder / "bin" / "zkServer.sh"

@@ -15,7 +15,7 @@ import socket
 import sys
 
 STAGE = "ZKBRIDGE_STAGE"
-"""The environment variable with the stage's port."""
+"""The environment variable with the port on which this script asks for the shared ensemble (see `stage`)."""
 COMMAND = "ZKBRIDGE_SERVER_COMMAND"
 """The environment variable with the server's command as JSON. The configuration's path is appended to it."""
 
@@ -36,7 +36,10 @@ def settings_of(path: str) -> dict[str, str]:
 
 
 def use_stage(settings: dict[str, str]) -> None:
-    """Uses the stage as the server and exits afterwards. Returns only if the stage cannot be used."""
+    """Has the test's client port forwarded to the shared ensemble, and exits when the test is done with it.
+
+    Returns only if the shared ensemble cannot be used.
+    """
     port = os.environ.get(STAGE)
     if port is None or any(key.startswith("server.") for key in settings):
         return
