@@ -26,5 +26,5 @@ def plan_create(
         (keyspace.znode_prefix + change.path.encode(), encode_pending(znode), lease_of(owner) if owner else 0),
         (keyspace.children_prefix + change.parent.encode(), encode_children(parent.created_count), 0),
     ]
-    touched = [znode, parent]
-    return Plan(opcode, context.session_id, context.session_key, [change], puts, NO_DELETES, touched)
+    changed_znodes = [znode, parent]
+    return Plan(opcode, context.session_id, context.session_key, [change], puts, NO_DELETES, changed_znodes)

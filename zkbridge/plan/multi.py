@@ -78,13 +78,13 @@ def plan_multi(request: MultiRequest, overlay: Overlay, context: PlanContext) ->
                     return MARSHALLING_ERROR
             changes.append(step)
             results.append((_result_type(operation, type), step))
-    touched = scratch.touched()
+    changed_znodes = scratch.changed_znodes()
     puts: list[tuple[bytes, bytes, int]] = []
     deletes: list[bytes] = []
-    for znode in touched:
+    for znode in changed_znodes:
         _flatten(znode, context.keyspace, puts, deletes)
     overlay.merge(scratch)
-    plan = Plan(opcodes.MULTI, context.session_id, context.session_key, changes, puts, deletes, touched)
+    plan = Plan(opcodes.MULTI, context.session_id, context.session_key, changes, puts, deletes, changed_znodes)
     plan.results = results
     return plan
 

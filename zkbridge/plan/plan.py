@@ -29,7 +29,7 @@ from zkbridge.jute.wire import layout
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.tree.acl import DEFAULT_SCHEMES, Credentials
 from zkbridge.tree.changes import Change, DataSet, ZnodeChange, ZnodeCreated
-from zkbridge.tree.overlay import PendingZnode, TouchingWrite
+from zkbridge.tree.overlay import OverlayWrite, PendingZnode
 
 MUST_WAIT: Final = 1
 """Returned instead of an error code if a write request must be retried after the writes in flight are applied.
@@ -145,11 +145,11 @@ NO_DELETES: Final[list[bytes]] = []
 
 
 @final
-class Plan(TouchingWrite):
+class Plan(OverlayWrite):
     """A validated ZooKeeper write: the puts and deletes for the store, and the changes that they make to the tree.
 
     - `session_key` is the key that must exist for the transaction to succeed, or None for the server's own writes.
-    - `touched` and `touched_session` are the znodes and the session whose uncommitted state this write has changed (see
+    - `changed_znodes` and `changed_session` hold the uncommitted state that this write has changed (see
       `Overlay.record` and `Overlay.settle`).
     - `seq`, `write`, `guards`, `view` and `waiters` are set and used by `zkbridge.commit`, which submits the write.
     - `note` is metadata that identifies the request if a follower forwarded it (see `commit.decisions`).
@@ -178,7 +178,7 @@ class Plan(TouchingWrite):
         changes: list[Change],
         puts: list[tuple[bytes, bytes, int]],
         deletes: list[bytes],
-        touched: list[PendingZnode],
+        changed_znodes: list[PendingZnode],
     ) -> None:
         self.opcode = opcode
         self.session_id = session_id
@@ -186,8 +186,8 @@ class Plan(TouchingWrite):
         self.changes = changes
         self.puts = puts
         self.deletes = deletes
-        self.touched = touched
-        self.touched_session = None
+        self.changed_znodes = changed_znodes
+        self.changed_session = None
         self.results: list[tuple[int, ZnodeChange | None]] | None = None
         self.seq = 0
         self.write: PendingWrite = IGNORE_OUTCOME

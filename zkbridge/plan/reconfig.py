@@ -120,7 +120,7 @@ def plan_config(lines: Sequence[ServerLine], overlay: Overlay, context: PlanCont
     znode.version = CONFIG_VERSION
     znode.mtime = context.now_ms
     znode.mzxid = IN_FLIGHT
-    overlay.touch(znode)
+    overlay.put_znode(znode)
     change = DataSet(CONFIG_PATH, znode.data, CONFIG_VERSION, context.now_ms)
     key = context.keyspace.znode_key(CONFIG_PATH)
     puts = [(key, encode_pending(znode), 0)]

@@ -22,8 +22,8 @@ def plan_open_session(
     value = encode_session(password, timeout_ms, bridge)
     changes: list[Change] = [SessionOpened(session_id, timeout_ms, password, bridge)]
     plan = Plan(opcodes.CREATE_SESSION, session_id, None, changes, [(key, value, session_id)], [], [])
-    overlay.touch_session(session)
-    plan.touched_session = session
+    overlay.put_session(session)
+    plan.changed_session = session
     return plan
 
 
@@ -42,8 +42,8 @@ def plan_change_session(
     value = encode_session(password, timeout_ms, bridge)
     changes: list[Change] = [SessionChanged(session_id, timeout_ms, password, bridge)]
     plan = Plan(opcodes.CREATE_SESSION, session_id, key, changes, [(key, value, session_id)], [], [])
-    overlay.touch_session(session)
-    plan.touched_session = session
+    overlay.put_session(session)
+    plan.changed_session = session
     return plan
 
 
@@ -71,7 +71,7 @@ def plan_close_session(session_id: int, overlay: Overlay, context: PlanContext) 
     session_key = keyspace.session_key(session_id)
     changes: list[Change] = []
     deletes: list[bytes] = []
-    touched: list[PendingZnode] = []
+    changed_znodes: list[PendingZnode] = []
     parents: dict[str, PendingZnode] = {}
     for path in overlay.ephemerals_of(session_id):
         znode = overlay.get(path)
@@ -79,16 +79,16 @@ def plan_close_session(session_id: int, overlay: Overlay, context: PlanContext) 
         assert znode is not None and parent is not None
         changes.append(delete_znode(znode, parent, overlay))
         deletes.append(keyspace.znode_key(path))
-        touched.append(znode)
+        changed_znodes.append(znode)
         parents[parent.path] = parent
-    touched.extend(parents.values())
+    changed_znodes.extend(parents.values())
     puts = [(keyspace.children_key(path), encode_children(parent.created_count), 0) for path, parent in parents.items()]
     changes.append(SessionClosed(session_id))
     deletes.append(session_key)
-    plan = Plan(opcodes.CLOSE_SESSION, session_id, session_key, changes, puts, deletes, touched)
+    plan = Plan(opcodes.CLOSE_SESSION, session_id, session_key, changes, puts, deletes, changed_znodes)
     session = PendingSession(session_id, False, 0, b"")
-    overlay.touch_session(session)
-    plan.touched_session = session
+    overlay.put_session(session)
+    plan.changed_session = session
     return plan
 
 
@@ -102,7 +102,7 @@ def plan_settle_parents(paths: Sequence[str], overlay: Overlay, context: PlanCon
     replica = overlay.replica
     puts: list[tuple[bytes, bytes, int]] = []
     changes: list[Change] = []
-    touched: list[PendingZnode] = []
+    changed_znodes: list[PendingZnode] = []
     for path in paths:
         if overlay.is_pending(path):
             return MUST_WAIT
@@ -112,9 +112,9 @@ def plan_settle_parents(paths: Sequence[str], overlay: Overlay, context: PlanCon
             continue
         puts.append((context.keyspace.children_key(path), encode_children(znode.created_count, znode.pzxid), 0))
         changes.append(CreatedCountSet(path, znode.created_count, znode.pzxid))
-        touched.append(parent)
+        changed_znodes.append(parent)
     if not puts:
         return NO_NODE
-    for parent in touched:
-        overlay.touch(parent)
-    return Plan(opcodes.SETTLE_PARENTS, 0, None, changes, puts, [], touched)
+    for parent in changed_znodes:
+        overlay.put_znode(parent)
+    return Plan(opcodes.SETTLE_PARENTS, 0, None, changes, puts, [], changed_znodes)

@@ -8,7 +8,7 @@ PrepRequestProcessor.pRequest2Txn; docs/zookeeper-protocol.md#errors.
 Invariants:
 1. A step that returns a number has not changed the overlay, except that it may have reserved the znode that it waits
    for, so that later writes cannot overtake it.
-2. A step that returns a change has called `Overlay.touch` for every znode that it changed in the overlay.
+2. A step that returns a change has called `Overlay.put_znode` for every znode that it changed in the overlay.
 """
 
 from typing import Final
@@ -148,13 +148,13 @@ def step_create(
     znode.is_count_dirty = False
     if znode.existed:
         znode.czxid_override = REBORN_HERE
-    overlay.touch(znode)
+    overlay.put_znode(znode)
     if owner != 0:
-        overlay.touch_ephemeral(znode)
+        overlay.put_ephemeral(znode)
     parent.created_count += 1
     parent.child_count += 1
     parent.is_count_dirty = True
-    overlay.touch(parent)
+    overlay.put_znode(parent)
     return ZnodeCreated(path, request.data, acl, owner, context.now_ms, znode.existed, opcode != opcodes.CREATE)
 
 
@@ -196,10 +196,10 @@ def step_delete(request: DeleteRequest, overlay: Overlay, context: PlanContext) 
 def delete_znode(znode: PendingZnode, parent: PendingZnode, overlay: Overlay) -> ZnodeDeleted:
     """Deletes a childless znode from `overlay`, the tree that includes uncommitted writes. It makes no checks."""
     znode.exists = False
-    overlay.touch(znode)
+    overlay.put_znode(znode)
     parent.child_count -= 1
     parent.is_count_dirty = True
-    overlay.touch(parent)
+    overlay.put_znode(parent)
     return ZnodeDeleted(znode.path)
 
 
@@ -242,7 +242,7 @@ def step_set_data(request: SetDataRequest, overlay: Overlay, context: PlanContex
     znode.mtime = now_ms
     znode.mzxid = IN_FLIGHT
     znode.is_data_dirty = True
-    overlay.touch(znode)
+    overlay.put_znode(znode)
     return DataSet(path, data, version, now_ms)
 
 
@@ -272,7 +272,7 @@ def step_set_acl(request: SetACLRequest, overlay: Overlay, context: PlanContext)
         return MUST_WAIT
     znode.acl = acl
     znode.aversion = znode.aversion + 1 if znode.aversion < INT32_MAX else -INT32_MAX - 1
-    overlay.touch(znode)
+    overlay.put_znode(znode)
     return AclSet(path, acl, znode.aversion)
 
 

@@ -144,18 +144,18 @@ class PendingSession:
         self.seq = 0
 
 
-class TouchingWrite(WriteToken):
+class OverlayWrite(WriteToken):
     """The znodes and the session that one write in flight changes, and the write's sequence number.
 
     The only subclass is `plan.Plan`, which adds the etcd operations of the write.
     """
 
-    __slots__ = ("seq", "touched", "touched_session")
+    __slots__ = ("changed_session", "changed_znodes", "seq")
 
-    def __init__(self, touched: list[PendingZnode]) -> None:
+    def __init__(self, changed_znodes: list[PendingZnode]) -> None:
         self.seq = 0
-        self.touched = touched
-        self.touched_session: PendingSession | None = None
+        self.changed_znodes = changed_znodes
+        self.changed_session: PendingSession | None = None
 
 
 @final
@@ -314,11 +314,11 @@ class Overlay:
 
     # Writing
 
-    def touch(self, znode: PendingZnode) -> None:
+    def put_znode(self, znode: PendingZnode) -> None:
         """Stores a znode that an uncommitted write has changed, so that `get` returns the changed znode."""
         self._pending[znode.path] = znode
 
-    def touch_ephemeral(self, znode: PendingZnode) -> None:
+    def put_ephemeral(self, znode: PendingZnode) -> None:
         """Registers an ephemeral whose create is in flight, so that closing its session also deletes this znode."""
         paths = self._ephemerals.get(znode.owner)
         if paths is None:
@@ -343,7 +343,7 @@ class Overlay:
         elif path not in self.reserved:
             self.reserved[path] = self._newest_seq
 
-    def touch_session(self, session: PendingSession) -> None:
+    def put_session(self, session: PendingSession) -> None:
         """Stores the new state of a session that an uncommitted write has opened, changed or closed."""
         self._sessions[session.session_id] = session
 
@@ -355,7 +355,7 @@ class Overlay:
         """Returns True if a write in flight changes the znode."""
         return path in self._pending
 
-    def touched(self) -> list[PendingZnode]:
+    def changed_znodes(self) -> list[PendingZnode]:
         """Returns all znodes that uncommitted writes have changed, in the order of their first change."""
         return list(self._pending.values())
 
@@ -377,31 +377,31 @@ class Overlay:
 
     # The life cycle of a plan
 
-    def record(self, plan: TouchingWrite) -> None:
+    def record(self, plan: OverlayWrite) -> None:
         """Marks the znodes and the session that a write changed with the write's sequence number.
 
         `settle` uses the number to detect a later change. Call this method before validating the next write.
         """
         seq = self._newest_seq = plan.seq
-        for znode in plan.touched:
+        for znode in plan.changed_znodes:
             znode.seq = seq
-        session = plan.touched_session
+        session = plan.changed_session
         if session is not None:
             session.seq = seq
 
-    def settle(self, plan: TouchingWrite) -> None:
+    def settle(self, plan: OverlayWrite) -> None:
         """Drops the copies of the znodes and the session that a write changed, once the committed tree has the write.
 
         A copy stays if a later write has changed it too.
         """
         seq = plan.seq
         pending = self._pending
-        for znode in plan.touched:
+        for znode in plan.changed_znodes:
             if znode.seq == seq and pending.get(znode.path) is znode:
                 del pending[znode.path]
                 if znode.owner != 0 and self._ephemerals:
                     self.forget_ephemeral(znode)
-        session = plan.touched_session
+        session = plan.changed_session
         if session is not None and self._sessions.get(session.session_id) is session:
             del self._sessions[session.session_id]
         if self.reserved:

@@ -70,4 +70,4 @@ def create(path: str | None, data: bytes | None = b"", flags: int = 0, opcode: i
 def path_of(outcome: Outcome) -> str:
     """Returns the path of the znode that a successful create request produced."""
     assert isinstance(outcome, Plan), outcome
-    return outcome.touched[0].path
+    return outcome.changed_znodes[0].path
