@@ -65,6 +65,13 @@ class ServerPorts:
         """Opens the client ports, and returns their addresses for the log. Raises OSError."""
         config, tls_listener, tls = self._state.config, self._tls_listener, self._state.config.tls
         addresses = []
+        # The TLS port opens first, because health checks take a reply on the plaintext port to mean that all are open.
+        if tls_listener is not None and tls is not None and tls.port is not None:
+            try:
+                addresses.append(f"{await tls_listener.open(group, self.listener, config.client_backlog)} with TLS")
+            except OSError as error:
+                remedy = "--secure-client-addr (in a zoo.cfg secureClientPort, secureClientPortAddress)"
+                raise _unavailable(tls.host, tls.port, remedy, error) from error
         if config.client_port is not None:
             wanted = config.client_host, config.client_port, config.client_backlog
             try:
@@ -76,13 +83,7 @@ class ServerPorts:
                 remedy = "--client-addr (in a zoo.cfg clientPort, clientPortAddress, server.N)"
                 raise _unavailable(config.client_host, config.client_port, remedy, error) from error
             self._state.connections.opened_at(port)
-            addresses.append(f"{host}:{port}")
-        if tls_listener is not None and tls is not None and tls.port is not None:
-            try:
-                addresses.append(f"{await tls_listener.open(group, self.listener, config.client_backlog)} with TLS")
-            except OSError as error:
-                remedy = "--secure-client-addr (in a zoo.cfg secureClientPort, secureClientPortAddress)"
-                raise _unavailable(tls.host, tls.port, remedy, error) from error
+            addresses.insert(0, f"{host}:{port}")
         return ", ".join(addresses)
 
     def stop_accepting(self) -> None:
