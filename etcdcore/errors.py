@@ -247,7 +247,8 @@ class NoSpace(CoreError):
 class TooManyRequests(CoreError):
     """Too many requests are in flight.
 
-    etcd sends this error and `NotEnoughStartedMembers` with the code UNKNOWN by oversight, and clients rely on that.
+    The gRPC code is UNKNOWN, because etcd sends that code by oversight and clients rely on it. The same holds for
+    `NotEnoughStartedMembers`.
     """
 
     text: ClassVar[str] = "etcdserver: too many requests"
@@ -472,8 +473,8 @@ class ClusterCorrupt(CoreError):
 def is_outcome_unknown(error: CoreError) -> bool:
     """Returns True if a write that failed with this error may have been applied, or may be applied later.
 
-    These errors are the timeouts and ServerStopped, as in etcd, and the two errors for an applied write whose response
-    is too large or lost. After any other error, the write had no effect.
+    As in etcd, that is the case after a timeout or ServerStopped. It is also the case if the write was applied but its
+    response was too large or was lost. After any other error, the write had no effect.
     """
     if isinstance(error, (AppliedResponseTooLarge, AppliedResponseLost)):
         return True

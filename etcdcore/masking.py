@@ -80,8 +80,8 @@ class Masker:
     def name(self, name: str) -> str:
         """Returns a setting's name, as the user typed it, in a form that is safe to display.
 
-        Any text that follows the name of a secret setting is masked. The user may have omitted the `=`, as in
-        `--passwordabc`.
+        A user who forgets the `=` types the secret as part of the name, as in `--passwordabc`. So any text that follows
+        the name of a secret setting is masked.
         """
         if fold(name) not in self._marks:
             for pattern in self._secret_patterns:

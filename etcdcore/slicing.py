@@ -33,9 +33,10 @@ A small write needs about five iterations, so long-running work delays the write
 """
 
 REST_SHARE: Final = 0.25
-"""If long-running work exceeds its time in an event-loop iteration, the work pauses for this fraction of the excess.
+"""After long-running work overruns its time limit, the work pauses for this fraction of the overrun.
 
-Without the pause, a small write would wait behind an overlong step in each event-loop iteration that the write needs.
+A small write needs several event-loop iterations. The pause lets those iterations run without a slow step of
+long-running work in each of them.
 """
 
 REST_S_MIN: Final = 0.001

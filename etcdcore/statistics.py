@@ -49,7 +49,10 @@ class Histogram:
         self.sum += value
 
     def reset_range(self) -> None:
-        """Resets `lowest` and `highest`. The counts and the sum stay, because collectors expect them only to grow."""
+        """Resets the lowest and highest observed value to 0.
+
+        The bucket counts and the sum are not reset, because Prometheus expects them only to grow.
+        """
         self.lowest = 0.0
         self.highest = 0.0
 

@@ -50,19 +50,15 @@ _UNCHECKED_KINDS: Final[tuple[int, ...]] = (
     CLUSTER_VERSION,
     DOWNGRADE_INFO,
 )
-"""The kinds of command that are applied without a check for the root role.
+"""The kinds of admin command that are applied without checking that the user has the root role.
 
-As in etcd, these commands are authorized before they are proposed to Raft, or not at all.
+As in etcd, some of these commands are authorized before they are proposed to Raft, and the rest need no authorization.
 """
 
 
 @final
 class AdminState:
-    """The replicated state other than keys and leases: users, roles, auth tokens, alarms and members.
-
-    `entry_index` is the index of the log entry that is being applied. As in etcd, a new simple auth token ends in that
-    index.
-    """
+    """The replicated state other than keys and leases: users, roles, auth tokens, alarms and members."""
 
     __slots__ = ("alarms", "auth", "entry_index", "members", "tokens")
 
@@ -72,6 +68,7 @@ class AdminState:
         self.members: Final = Members(engine, initial_members)
         self.tokens: Final = tokens
         self.entry_index = 0
+        """The index of the log entry being applied. As in etcd, a new simple auth token ends with this number."""
 
     def check_user(self, user_name: str, command: AdminCommand) -> CoreError | None:
         """Returns an error if the command requires the root role and the user lacks it, otherwise None."""
@@ -179,11 +176,13 @@ class AdminState:
 
 @final
 class MemberChange:
-    """A change of the member list, carried as the context of a Raft conf change entry.
+    """A change of the cluster's member list, stored in the `context` field of a Raft ConfChange entry.
 
-    `learners_max` is the learner limit of the proposing member, so that all members check the change against the same
-    limit. `number` identifies the change, so that a retried request is applied only once. A change that is never
-    retried has the number 0.
+    Members may be configured with different limits on the number of learners, but must all accept or all reject the
+    change. So the change carries the proposing member's limit in `learners_max`.
+
+    `number` identifies the change, so that a retried request is applied only once. It is 0 for a change that is never
+    retried.
     """
 
     __slots__ = ("kind", "learners_max", "member", "number")

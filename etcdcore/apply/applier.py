@@ -122,8 +122,8 @@ class Applier:
     def apply_plain(self, txn: Txn, events: list[KeyEvent] | None) -> int:
         """Applies a transaction of simple puts and deletes without building results, and returns the store's revision.
 
-        This is the fast path of most writes. If a compare fails, or an operation could fail or returns data (see
-        `is_plain`), nothing changes and the result is 0. The caller then uses `apply`.
+        This is the fast path of most writes. It applies only if all compares hold and no operation can fail or return
+        data. Otherwise the method changes nothing and returns 0, and the caller must use `apply` instead.
         """
         store = self.store
         lessor = self.lessor

@@ -35,7 +35,7 @@ OPERATIONS_MAX: Final = 128
 """etcd's default for `--max-txn-ops`."""
 
 EMPTY_OP: Final[Op] = Range(b"")
-"""The placeholder for a transaction operation (RequestOp) with no request set. `check_txn` refuses this object."""
+"""Represents a transaction operation (RequestOp) that the client left empty. Validation rejects such an operation."""
 
 
 def check_command(command: Command, operations_max: int = OPERATIONS_MAX) -> CoreError | None:
@@ -105,9 +105,10 @@ def _check_operations(txn: Txn, operations_max: int) -> CoreError | None:
 class _Writes:
     """Finds keys that a transaction's branch writes twice, by collecting the branch's puts and deletes.
 
-    The check follows etcd's checkIntervals, and misses the same two cases. A delete in a later nested transaction does
-    not conflict with a put in an earlier one. A delete without an upper bound (a range end of one zero byte) conflicts
-    with nothing.
+    For compatibility, the check overlooks the same two conflicts as etcd's checkIntervals:
+
+    - One nested transaction puts a key, and a later nested transaction deletes that key.
+    - A put's key is covered by a delete without an upper bound (a range end of one zero byte).
     """
 
     __slots__ = ("ends", "puts", "starts")

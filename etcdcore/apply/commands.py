@@ -249,8 +249,9 @@ class Range:
 class Txn:
     """An etcd transaction. If all compares hold, the operations in `success` run, otherwise those in `failure`.
 
-    `note` is opaque metadata from the caller. If the compares hold, every member passes the note to the code that
-    subscribes to its applied changes. The note is stored in the Raft log, not under a key.
+    `note` is an extension to etcd: arbitrary bytes that travel with the transaction in the Raft log and are not stored
+    under a key. If the compares hold, the program that embeds a member, such as zkbridge, receives the note together
+    with the transaction's changes. This happens on every member.
     """
 
     __slots__ = ("compares", "encoded", "failure", "note", "success")

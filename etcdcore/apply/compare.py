@@ -31,7 +31,11 @@ def holds(store: Store, compare: Compare) -> bool:
 
 
 def holds_for(store: Store, compare: Compare, entry: KeyIndex) -> bool:
-    """Returns True if the compare holds for one key, in the state that `entry` describes."""
+    """Returns True if a transaction's compare holds for one key.
+
+    `entry` gives the key's version, lease, create revision and mod revision. These are the current values, or past
+    values if the caller evaluates the compare at an older revision.
+    """
     operand = compare.operand
     result = compare.result
     target = compare.target

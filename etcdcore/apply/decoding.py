@@ -1,7 +1,7 @@
-"""Decodes the commands of a log entry (see `layout`). For any invalid batch it raises only CommandFormatError.
+"""Decodes the commands of a log entry. Any invalid data raises CommandFormatError. `layout` defines the format.
 
-Followers decode every write. So the heads of puts and transactions are read with `_u32`, which is several times cheaper
-than a struct call and its tuple.
+Followers decode every write, so speed matters. The lengths and counts in puts and transactions are therefore read byte
+by byte, which is several times cheaper than `struct.unpack`.
 """
 
 from struct import error as StructError

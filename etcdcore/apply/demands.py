@@ -17,7 +17,7 @@ The limit is twice the number of keys in the store, plus this many.
 def count_read_pairs(op: Op) -> int:
     """Returns an upper bound on the number of key-value pairs in the operation's response.
 
-    If the operation returns the pairs of an interval, the bound is at least MANY_PAIRS.
+    The store is not read, so the size of a key interval is unknown. Each interval counts as the huge number MANY_PAIRS.
     """
     if isinstance(op, Put):
         return 1 if op.prev_kv else 0
@@ -34,7 +34,10 @@ def count_read_pairs(op: Op) -> int:
 
 
 def has_read(op: Op, result: OpResult) -> bool:
-    """Returns True if the executed part of the operation reads key-value pairs, with a range or with `prev_kv`."""
+    """Returns True if an applied operation was a range read or asked for previous values (`prev_kv`).
+
+    For a transaction, returns True if any operation in the branch that ran did so.
+    """
     if not isinstance(op, Txn):
         return count_read_pairs(op) > 0
     assert isinstance(result, TxnResult)
@@ -56,9 +59,9 @@ def visited_keys_max(store: Store) -> int:
 
 
 def count_visited_keys(store: Store, op: Op, count: int = 0) -> int:
-    """Returns `count` plus the number of keys in the intervals of the operation's compares and deletes.
+    """Counts the keys that an operation's range compares and range deletes would visit, and adds them to `count`.
 
-    It stops counting once the total exceeds `visited_keys_max`.
+    Counting stops early once the total exceeds the limit for one transaction, `visited_keys_max`.
     """
     if isinstance(op, Txn):
         for compare in op.compares:

@@ -81,8 +81,9 @@ def derive_cluster_id(member_ids: Sequence[int]) -> int:
 class Members:
     """The cluster's member list, loaded from the storage engine.
 
-    A new cluster has no log entries that add its first members. So while the engine holds no members, `initial_members`
-    is the list. These members are stored with the first change of the list, and snapshots include them from then on.
+    In a new cluster, the engine holds no members yet and no log entry adds them, so the list starts as
+    `initial_members`. The first change of the list writes all members to the engine. From then on, snapshots include
+    the list.
     """
 
     __slots__ = ("_engine", "_is_written", "cluster_version", "downgrade_target", "members", "removed")

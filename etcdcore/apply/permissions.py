@@ -25,7 +25,7 @@ class Permissions:
     def check_command(self, user_name: str, auth_revision: int, command: object) -> CoreError | None:
         """Returns an error if the user may not run this key operation or lease revocation, otherwise None.
 
-        Other commands always pass. They are authorized before they are proposed to Raft, or not at all.
+        Returns None for any other command. Such a command is authorized elsewhere or needs no authorization.
         """
         if isinstance(command, Put | DeleteRange | Range | Txn):
             return self.check_op(user_name, auth_revision, command)

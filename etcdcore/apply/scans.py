@@ -1,9 +1,9 @@
 """Evaluates ranges and compares at a fixed revision in bounded steps. The store may be written between steps.
 
-A step has a budget in bytes. Each key costs `KEY_COST`, and each record that is read costs its length.
-`reads.read_range` and `compare.holds` give the same results in one step.
+The work of a step is limited by a budget in bytes. A visited key counts as `KEY_COST` bytes, and a record that is read
+counts as its length. The results equal those of `reads.read_range` and `compare.holds`, which do all the work at once.
 
-Invariant: the caller keeps the revision readable between the steps (`Store.pins`).
+Invariant: the caller registers the revision in `Store.pins`, so that no compaction removes its records between steps.
 """
 
 from collections.abc import Iterator
@@ -130,7 +130,11 @@ class RangeScan:
         return budget
 
     def _count_at_once(self, store: Store) -> None:
-        """Sets `count` without visiting the keys, if the read is at the latest revision and few keys are deleted."""
+        """Counts the keys of the requested interval without visiting each key, and stores the result in `count`.
+
+        This shortcut works only for a read at the latest revision, with few deleted keys in the index. Otherwise the
+        method does nothing.
+        """
         if self._sub < 0 and self._revision == store.visible_revision:
             count = store.count_quickly(self._wanted.key, self._wanted.range_end)
             if count >= 0:

@@ -28,7 +28,7 @@ FEW_COMPARES_MAX: Final = 8
 class ChosenBranch:
     """The branch, success or failure, that a transaction's compares select. `branch` holds the branch's operations.
 
-    `nested` holds the selected branch of each transaction among those operations, in order.
+    Some of the operations may be transactions themselves. `nested` has one `ChosenBranch` for each of those, in order.
     """
 
     __slots__ = ("branch", "nested", "succeeded")

@@ -37,11 +37,10 @@ class Intervals:
         self._ends: Final = ends
 
     def covers(self, key: bytes, range_end: bytes) -> bool:
-        """Returns True if every key of the given interval is in the union.
+        """Returns True if every key of the given interval is in this union of intervals.
 
-        An interval whose end is not after its start is empty. As in etcd, an empty interval counts as covered if its
-        start key is covered. (For a user with several intervals, etcd's answer also depends on the shape of its
-        interval tree.)
+        An empty interval, such as [c,a), is treated as the single key c. etcd does the same, except that its answer may
+        vary for a user who has permissions on several intervals.
         """
         position = bisect_right(self._starts, key) - 1
         if position < 0:

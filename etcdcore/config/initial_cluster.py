@@ -52,13 +52,14 @@ class JoinedCluster:
 class Roster:
     """The list of all cluster members, as given in this member's configuration.
 
-    Every member's configuration must list the same names, but may give different URLs for them.
+    All members must be configured with the same member names. The URLs for a name may differ between configurations.
     """
 
     own_name: str
     members: tuple[InitialMember, ...]
     is_own_url_guessed: bool = False
-    """True if the configuration does not give the URL at which the other members reach this one."""
+    """True if this member's own peer URL is a guess, because the configuration gives only a wildcard such as 0.0.0.0.
+    """
 
     @property
     def others(self) -> tuple[InitialMember, ...]:
@@ -69,9 +70,10 @@ class Roster:
         return sorted(one.name for one in self.members if not one.is_learner)
 
     def urls_of(self, name: str, stored: tuple[str, ...] = ()) -> tuple[str, ...]:
-        """Returns the peer URLs to try for a member.
+        """Returns the peer URLs to try when connecting to the member `name`.
 
-        The URLs in `stored`, from the cluster's member list, come first. The URLs from the configuration follow.
+        `stored` holds that member's URLs from the cluster's replicated member list. Those URLs come first, followed by
+        the URLs from the local configuration.
         """
         listed = [url for one in self.members if one.name == name for url in one.peer_urls]
         return tuple(dict.fromkeys([*stored, *listed]))

@@ -92,9 +92,9 @@ class MemberConfig:
     hash_compactions: bool = False
     """If true, each compaction first computes the HashKV value at its revision. That computation reads all records."""
     compaction_pause_s: float = 0.002
-    """The pause between two compaction steps. With the defaults, compaction takes at most half of the time."""
+    """The pause between two compaction steps. With the defaults, a pause lasts at least as long as a step."""
     slow_apply_s: float = 0.1
-    """An entry that takes longer to apply is counted and logged."""
+    """A log entry that takes longer than this to apply is logged and counted as slow."""
     segment_bytes: int = 64 << 20
     """The size of a WAL segment file.
 

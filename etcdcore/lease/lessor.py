@@ -39,8 +39,8 @@ _NOT_HELD_MS: Final = 1 << 61
 class Lease:
     """One lease and its keys.
 
-    `queued_ms` is the time at which the expiry queue next checks the lease. `queued_ms` and `deadline_ms` are valid
-    only on the leader.
+    The lease expires at `deadline_ms`. The leader next checks that deadline at `queued_ms`, which is earlier if the
+    lease was renewed in the meantime. Both times are valid only on the leader.
     """
 
     __slots__ = ("deadline_ms", "keys", "lease_id", "queued_ms", "ttl_s")
@@ -158,10 +158,13 @@ class Lessor:
         self._queue.clear()
 
     def hold_expiry(self, held_ms: int) -> None:
-        """Keeps leases whose deadline is after the time `held_ms` from expiring, until `release_expiry` is called.
+        """Stops the clock for lease expiry at the time `held_ms`, until `release_expiry` is called.
 
-        `held_ms` must not be earlier than the last time at which a lease was reported as expired. Otherwise that
-        expired lease could be renewed.
+        Leases with a later deadline do not expire meanwhile. This protects leases whose renewals were delayed because
+        the member was busy applying a large log entry.
+
+        The clock must not be set back to before an expiry that was already reported, or the expired lease could be
+        renewed.
         """
         self._held_ms = held_ms
 
@@ -187,7 +190,10 @@ class Lessor:
         return lease is not None and self.is_primary and lease.deadline_ms <= min(now_ms, self._held_ms)
 
     def by_expiry(self) -> list[int]:
-        """Returns all lease ids, earliest deadline first. A member that was never the leader sorts by TTL."""
+        """Returns all lease ids, earliest deadline first.
+
+        A member that was never the leader has no deadlines, and sorts the leases by TTL instead.
+        """
         return [lease.lease_id for lease in sorted(self.leases.values(), key=_deadline_ttl_and_id)]
 
     def expired(self, now_ms: int, limit: int) -> list[int]:

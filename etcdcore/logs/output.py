@@ -16,7 +16,7 @@ class LineSink(Protocol):
 
 @final
 class LogOutput:
-    """Wraps a log file and drops the lines that cannot be written. Only BrokenPipeError is raised."""
+    """Wraps a log file and drops the lines that cannot be written. Ignores every OSError except BrokenPipeError."""
 
     def __init__(self, sink: LineSink) -> None:
         self._sink: Final = sink

@@ -73,17 +73,17 @@ class CompactionRun:
         The last is this run's own revision. The others belong to unfinished compactions that this run replaced.
         """
         self.unhashed: Final[dict[int, int]] = {}
-        """Maps the revision of each compaction that has no HashKV value yet to the previous compaction's revision.
+        """The compactions whose hash (etcd's HashKV, for corruption checks) has not been computed yet.
 
-        A member that keeps such hashes must compute them before the first `step`, which removes records that the hashes
-        cover.
+        Each key is a compaction's revision, and its value is the revision of the compaction before that one. The hashes
+        can be computed only before the first `step`, because `step` removes records that the hashes cover.
         """
 
     def follow(self, compacted_before: int, replaced: "CompactionRun | None") -> None:
-        """Links this compaction to the earlier ones, so that their hashes can still be computed.
+        """Records which compactions still need their hash (etcd's HashKV) computed, including this compaction.
 
-        `compacted_before` is the revision of the previous compaction. `replaced` is an unfinished compaction whose work
-        this compaction takes over, or None.
+        `compacted_before` is the revision of the previous compaction. If that compaction is unfinished, it is passed as
+        `replaced`, and this compaction inherits its list of missing hashes.
         """
         if replaced is not None:
             self.revisions[:0] = replaced.revisions[1 - HASHES_KEPT_MAX :]
@@ -108,7 +108,7 @@ class CompactionRun:
     def _remove_kept_tombstones(self, budget: int) -> int:
         """Removes up to `budget` tombstones that earlier compactions left, and returns how many were removed.
 
-        A compaction keeps the tombstones that have exactly the compaction's revision.
+        As in etcd, a compaction at revision N leaves the tombstones written at N. The next compaction removes them.
         """
         tombstones = self._superseded.kept_tombstones
         count = 0

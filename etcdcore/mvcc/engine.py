@@ -159,8 +159,8 @@ class Engine(ABC):
     def open_incoming(self) -> IncomingEngine:
         """Creates an empty engine that the caller fills from a leader's snapshot, to replace this engine later.
 
-        This method may run in another thread. An engine from an earlier call must be closed, and is discarded even if
-        it is complete.
+        This method may run in another thread. If an earlier call created such an engine, the caller must close that
+        engine first. Its data is discarded, even if it holds a complete snapshot.
         """
 
     @abstractmethod
@@ -173,10 +173,11 @@ class Engine(ABC):
 
     @abstractmethod
     def replace_with(self, successor: "Engine") -> None:
-        """Closes this engine permanently and replaces its file with the file of `successor`, from `open_successor`.
+        """Closes this engine permanently and replaces its file with the file of `successor`. Raises EngineSwapFailed.
 
-        If the process crashes midway, `open_successor` still finds the new file after the restart. The old engine may
-        be empty by then. Raises EngineSwapFailed.
+        `successor` is an engine built from a leader's snapshot, as returned by `open_successor`. If the process crashes
+        during the replacement, the old data may be gone, but `open_successor` finds the new data again after the
+        restart.
         """
 
     @abstractmethod

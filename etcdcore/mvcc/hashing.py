@@ -64,8 +64,9 @@ class CompactionHashes:
 class HashRun:
     """A HashKV computation in progress. The caller calls `step` until `done`, and may do other work in between.
 
-    To hash at a new compaction's revision, pass the previous compaction's revision as `compacted_before`. Such a hash
-    must finish before the new compaction removes any record.
+    `compacted_before` is given only when hashing for a compaction that has just been requested, and is the revision of
+    the previous compaction. The hash then covers records that the new compaction will remove, so the hash must finish
+    first.
     """
 
     __slots__ = (
@@ -137,10 +138,10 @@ class HashRun:
         return position >= 0 and entry.item(position)[0] == self.revision
 
     def _stays(self, data: bytes, main: int, sub: int) -> bool:
-        """Returns True if the given record, which is at or before the compacted revision, is part of the hash.
+        """Returns True if a record at or below the compacted revision is included in the hash. Follows etcd's rule.
 
-        As in etcd, the record counts if it holds the value that its key has at the revision being hashed. If the store
-        has no keys at that revision, the record counts if it holds the key's value at the compacted revision.
+        Such a record is included only if its key still has this value at the revision being hashed. As a special case,
+        if the store is empty at that revision, the key's value at the compacted revision is included instead.
         """
         entry = self._store.index.get(key_of_record(data))
         at = self.revision if self._has_live_keys else self.compacted_revision

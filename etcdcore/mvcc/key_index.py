@@ -11,11 +11,12 @@ Example with revisions as (main, sub): a key is put at (2,0) and (5,0), deleted 
 
     history item: main u64 BE | '_', or 't' for a tombstone | sub u64 BE
 
-A put has built these bytes for the engine anyway. The history is a bytearray, which grows at one end and shrinks at the
-other cheaply. Unlike an array it is not traversed by the garbage collector, which would cause long pauses.
+The item of a put equals the record's key in the storage engine, so it needs no extra encoding. The history is a
+bytearray, which is cheap to extend at the end and to shorten at the front. The garbage collector does not traverse a
+bytearray. It does traverse an `array.array`, which would cause long pauses.
 
-Unlike etcd's key_index, it has no generations. Tombstones in the history separate a key's lifetimes, and the create
-revision and version of an old revision are read from its record.
+Unlike etcd's key_index, an entry has no generations. Tombstones in the history separate a key's lifetimes. The create
+revision and version that the key had in the past are read from the stored record.
 
 Invariants:
 1. The history is in ascending order and ends with the current record. It is None if the key has only one record.
@@ -34,10 +35,7 @@ _TOMBSTONE: Final = ord("t")
 
 
 def tombstone_item(main_bytes: bytes, sub: int) -> bytes:
-    """Encodes a deletion's revision as an item of `KeyIndex.history`: main revision, `t`, sub revision.
-
-    A put needs no such function, because its item equals its key in the storage engine.
-    """
+    """Encodes the revision of a deletion for a key's history (`KeyIndex.history`): main revision, `t`, sub revision."""
     return b"%bt%b" % (main_bytes, sub.to_bytes(8, "big"))
 
 

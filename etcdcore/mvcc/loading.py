@@ -1,7 +1,7 @@
 """Rebuilds the in-memory key index from the storage engine's records, in one pass in revision order.
 
-A record's create revision and version usually follow from the key's previous record, so only the lease is read. Those
-two fields are decoded only if a compaction has removed the key's earlier records.
+For speed, usually only the key and the lease of a record are decoded. The create revision and the version follow from
+the key's previous record. They have to be decoded only if a compaction has removed that previous record.
 """
 
 from typing import Final

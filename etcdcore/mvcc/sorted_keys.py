@@ -104,9 +104,9 @@ class SortedKeys:
         return count
 
     def sort_some_pending(self) -> bool:
-        """Does a bounded part of the sorting of newly added keys, which the next range read would otherwise do at once.
+        """Sorts one batch of the newly added keys, so that the next range read does not have to sort them all at once.
 
-        Returns True, without sorting, if so few keys are unsorted that a range read is quick. Otherwise returns False.
+        Call this repeatedly until it returns True. True means that few enough keys are unsorted for a quick range read.
         """
         if len(self._pending) <= PENDING_KEYS_HIGH:
             return True

@@ -76,7 +76,7 @@ class Store:
         self.pins: Final[dict[object, int]] = {}
         """Maps each read in progress to the oldest revision that the read needs.
 
-        A compaction beyond such a revision removes no records until the read has ended.
+        A compaction at a higher revision waits for that read to end before removing any records.
         """
         self._change_count = 0
         """The number of keys that the write request being applied has changed so far. It is the next sub revision."""
@@ -258,10 +258,10 @@ class Store:
     def collect_records(
         self, keys: list[bytes], revision: int, limit: int, bytes_max: int = 1 << 60
     ) -> tuple[list[bytes], int]:
-        """Returns the serialized KeyValues of `keys` at a revision, and how many of the keys exist at that revision.
+        """Reads `keys` at a revision. Returns their serialized KeyValues, and how many of the keys existed then.
 
-        `keys` comes from `keys_between`, and `limit` is as in `collect`. If keys remain after `bytes_max` bytes were
-        read, the read stops and the returned count is -1.
+        Every key must be in the index, like those from `keys_between`. At most `limit` KeyValues are returned, where 0
+        means all and -1 means none. If `bytes_max` is exceeded before the last key, the read stops and the count is -1.
         """
         index = self.index
         records: list[bytes] = []
@@ -335,10 +335,10 @@ class Store:
         return data
 
     def read_history(self, first_revision: int, revisions_max: int, bytes_max: int) -> tuple[list[list[KeyEvent]], int]:
-        """Returns the events of up to `revisions_max` whole revisions from `first_revision` on, and the next revision.
+        """Reads past events from `first_revision` on. Returns one list per revision, and the next revision.
 
-        It starts no further revision after `bytes_max` bytes or `_HISTORY_EVENTS_MAX` events. `first_revision` must not
-        be below the compacted revision.
+        Reading stops after `revisions_max` revisions, `bytes_max` bytes or `_HISTORY_EVENTS_MAX` events, but never in
+        the middle of a revision. `first_revision` must not be below the compacted revision.
         """
         revisions: list[list[KeyEvent]] = []
         current = -1

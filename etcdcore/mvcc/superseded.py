@@ -1,12 +1,16 @@
-"""The queue of superseded records, in the order in which they were superseded. Compactions consume it.
+"""A queue of superseded records, that is, records whose key was later overwritten or deleted. Compactions consume it.
 
-Example: "a" is put at 2 and 5 and deleted at 7, and "b" is put at 3 and 8. The queue is a, a, b, because records were
-superseded at 5, 7 and 8. A compaction takes keys from the front and removes each key's oldest record, until it reaches
-one that was superseded after its revision.
+Each item is a key, and represents that key's oldest remaining record. Items are in the order in which the records were
+superseded. A compaction at revision N takes items from the front and removes their records. It stops at the first
+record that was superseded after N.
+
+Example: "a" is put at revisions 2 and 5 and deleted at 7, and "b" is put at 3 and 8. Records are superseded at 5 ("a"),
+7 ("a") and 8 ("b"), so the queue is a, a, b.
 
 Invariants:
-1. From `taken_count` on, `keys` lists a key once for each of its records other than the current one.
-2. `kept_tombstones` is sorted. It holds the tombstones at a compaction's own revision, which the next one removes.
+1. The queue, `keys[taken_count:]`, lists a key once for each of the key's records other than the current one.
+2. `kept_tombstones` is sorted. A compaction at N leaves the tombstones of revision N there, for the next compaction to
+   remove.
 """
 
 from typing import Final, final

@@ -18,9 +18,9 @@ from etcdcore.mvcc.watch_stream import Watcher
 from etcdcore.types import KeyEvent
 
 FRESH_MAX: Final = 32
-"""Newly watched intervals are kept in a list and searched linearly until the interval tree is rebuilt.
+"""The number of newly watched intervals that may be searched linearly before they are added to the interval tree.
 
-The tree is rebuilt when the list is longer than this, and longer than 1/FRESH_PARTS of the tree.
+Adding them rebuilds the tree. So for a large tree the limit is higher: the tree's size divided by FRESH_PARTS.
 """
 FRESH_PARTS: Final = 32
 

@@ -16,8 +16,9 @@ class WatchOutlet(ABC):
         """Called when a response is added to the watch stream's empty queue. The method must not call `WatchHub`."""
 
     def has_capacity(self) -> bool:
-        """Returns True if a large response can be sent to the client now.
+        """Returns True if a large watch response can be sent to the client now.
 
-        After False, the events are not queued. They are read from the store's history later.
+        If it returns False, the response is not queued. The watcher falls behind, and later reads the missed events
+        from the store's history.
         """
         return True

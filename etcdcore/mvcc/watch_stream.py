@@ -26,10 +26,10 @@ FORM_PREV_KV: Final = 4
 
 @final
 class WatchResponse:
-    """One response on a watch stream. `revision` goes into the header.
+    """One response on a watch stream, like etcd's WatchResponse. `revision` is the revision in the response header.
 
-    A `watch_id` of -1 addresses the whole stream or a rejected watcher. Watchers that receive identical events share
-    one `events` list, so that it is encoded only once.
+    `watch_id` is -1 in a progress response for the whole stream, and in the rejection of a request to create a watcher.
+    Responses with identical events share one `events` list, so that the events are encoded only once.
     """
 
     __slots__ = (
@@ -71,9 +71,11 @@ class WatchResponse:
 class Watcher:
     """A watch on one key or on an interval of keys.
 
-    `end` is empty for one key, and None for an interval without an upper bound. `next_revision` is the first revision
-    that the watcher has not received. That field is not advanced while the watcher is synced, that is, up to date.
-    `form` holds the FORM_* bits, which filter events or add previous values.
+    `end` is empty for one key, and None for an interval without an upper bound. `form` holds the watch's options
+    (NOPUT, NODELETE, prev_kv) as FORM_* bits.
+
+    `next_revision` is the first revision that the watcher still needs. It advances only while the watcher catches up on
+    past events, not while the watcher receives new events as they happen.
     """
 
     __slots__ = (
@@ -145,7 +147,10 @@ class WatchStream:
         self.unsynced: Final[dict[Watcher, None]] = {}
         self.next_id = 0
         self.next_revision_max = 0
-        """An upper bound on the `next_revision` of the stream's synced watchers."""
+        """An upper bound on the `next_revision` of the stream's synced watchers.
+
+        A progress request uses the bound to check quickly that no watcher starts at a future revision.
+        """
         self.is_next_revision_max_stale = False
         """True if `next_revision_max` may be too high, because the watcher with that revision may have been removed."""
         self.is_closed = False
@@ -157,9 +162,9 @@ class WatchStream:
 
     @property
     def has_capacity(self) -> bool:
-        """True if neither the response queue nor the client's connection is too full for a large response.
+        """True if a large response can be sent now, because neither the queue nor the connection is full.
 
-        Watchers that are behind also receive past events only while this is True.
+        While this is False, no past events are sent to the stream's unsynced watchers either.
         """
         return not self.is_full and self._outlet.has_capacity()
 

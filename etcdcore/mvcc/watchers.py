@@ -37,9 +37,10 @@ from etcdcore.types import KeyEvent
 WATCHERS_PER_ROUND_MAX: Final = 512
 REVISIONS_PER_ROUND_MAX: Final = 1000
 BYTES_PER_ROUND_MAX: Final = 8 << 20
-"""The most bytes that one call of `WatchHub.catch_up` reads from history, and sends. A revision is never split.
+"""The most bytes of past events that one call of `WatchHub.catch_up` reads and sends to unsynced watchers.
 
-The same limit applies to the total size of the large responses that are sent while one revision is applied.
+The events of one revision are never split, so they may exceed the limit. The constant also limits the total size of the
+large watch responses that one new revision causes. Beyond that limit, watchers get their events later.
 """
 EVENTS_PER_ROUND_MAX: Final = 20_000
 """One call of `WatchHub.catch_up` ends after this many comparisons of a past event with a watcher's key range."""
@@ -249,9 +250,10 @@ class WatchHub:
             self._add_unsynced(watcher)
 
     def _admit(self, watcher: Watcher, event_bytes: int) -> bool:
-        """Returns True if a large watch response may be queued now, and adds its size to the current revision's total.
+        """Decides whether a large watch response may be queued now, while a write is being applied.
 
-        Returns False if that total has reached its limit, or if the client's stream is too full.
+        The large responses caused by one write share a budget of bytes. Returns False if the budget is used up or the
+        watcher's stream is full. Otherwise charges `event_bytes` to the budget and returns True.
         """
         if self._large_bytes >= BYTES_PER_ROUND_MAX or not watcher.stream.has_capacity:
             return False
@@ -421,9 +423,10 @@ class WatchHub:
             watcher.sent_since_progress = False
 
     def restore(self, store: Store) -> None:
-        """Switches to another store, after a snapshot was installed or the engine was rolled back and the log replayed.
+        """Switches all watchers to a new `Store` object, such as the one built from a leader's snapshot.
 
-        Synced watchers become unsynced and continue after the old store's current revision.
+        The store is also replaced when it is reloaded after a failed commit. Watchers that were up to date become
+        unsynced, so that they read the revisions they missed from the new store's history.
         """
         delivered_revision = self._store.current_revision
         self._store = store

@@ -46,8 +46,8 @@ PUBLISH_PAUSE_S: Final = 0.2
 async def publish(member: Member, peer_urls: Sequence[str] = ()) -> None:
     """Publishes this member's name and client URLs to the cluster, retrying until a leader commits them.
 
-    In a cluster of one, `peer_urls` also replaces the stored peer URLs. In a larger cluster, the operator must run
-    `etcdctl member update` before a member's peer URLs change.
+    If this is the only member, its peer URLs in the member list are also updated to `peer_urls`. In a larger cluster
+    they are not, because the operator must change them with `etcdctl member update`.
     """
     while True:
         try:

@@ -44,7 +44,7 @@ class EtcdServer:
     """Serves etcd's client API for one Raft member. Opening, running and stopping the member is left to the caller."""
 
     def __init__(self, config: ServerConfig, member: Member, peers: PeerPort | None = None) -> None:
-        """`peers` is used only for the peer metrics."""
+        """Builds the gRPC services for `member`. `peers` is needed only to report metrics of the peer connections."""
         self.config: Final = config
         self.member: Final = member
         self._peers: Final = peers

@@ -152,7 +152,10 @@ def _context_of(
 
 
 def check_names(tls: TlsConfig, ssl_object: ssl.SSLObject) -> None:
-    """Raises TlsRefused unless the certificate of the dialed peer has one of the allowed names."""
+    """Checks the certificate of a peer to which this member has connected. Raises TlsRefused.
+
+    If `tls` lists allowed common names or host names, the certificate must have one of them.
+    """
     encoded = ssl_object.getpeercert(binary_form=True)
     if encoded is not None and (tls.allowed_cns or tls.allowed_hostnames):
         _check_allowed(tls, x509.load_der_x509_certificate(encoded))

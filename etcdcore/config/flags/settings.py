@@ -40,9 +40,10 @@ _CLAMPED_TO: Final = {
 }
 """Maps settings to (lowest, highest) bounds. A value outside is not an error, and is replaced by the nearest bound."""
 _KNOWN_TEXTS: Final = {"metrics": ("basic", "extensive"), "log_level": ("info",), "log_format": ("json",)}
-"""Maps text settings to known values, of which the first is the default.
+"""Maps three text settings to their expected values. The first value is the default.
 
-An empty value is replaced by the default. For `metrics`, any unknown value is replaced too.
+An empty setting falls back to the default, with a warning. The setting `metrics` also falls back if its value is not
+one of the expected values.
 """
 _GATE_PREFIX: Final = "feature-gates:"
 
