@@ -43,10 +43,7 @@ WATCHERS_MAX: Final = 4 << 20
 RESPONSES_WAITING_MAX: Final = 65_536
 """A watch stream fails if the client sends another request while this many responses wait to be sent."""
 CATCH_UP_INTERVAL_S: Final = 0.1
-"""How often to check for watchers that lag behind the store (unsynced watchers), in addition to explicit wake-ups.
-
-Rebuilding the store makes all watchers unsynced.
-"""
+"""How often to check for watchers that lag behind the store (unsynced watchers) and send them their missed events."""
 PROGRESS_STEPS: Final = 20
 """How many times per progress interval the service checks which streams are due a progress notification.
 
@@ -59,9 +56,9 @@ REMOVED_WATCHERS_PER_STEP: Final = 64
 The first batch is removed at once.
 """
 PREV_KV_SHARE: Final = 4
-"""The previous values (`prev_kv`) in one watch response may take `response_bytes_max / PREV_KV_SHARE` bytes.
+"""Limits the previous values (`prev_kv`) in one watch response to 1 / PREV_KV_SHARE of the response size limit.
 
-The limit is a fraction because a response is copied several times before it is sent.
+They get only a fraction of the limit because a response is copied several times in memory before it is sent.
 """
 
 _NOPUT: Final = 0
@@ -70,7 +67,7 @@ _NODELETE: Final = 1
 
 @final
 class _Outlet(WatchOutlet):
-    """An adapter through which the store's watch code (`mvcc.watchers`) calls the `WatchSession` of one gRPC stream."""
+    """Forwards the callbacks of the store's watch code (`mvcc.watchers`) to the handler of one gRPC Watch call."""
 
     __slots__ = ("_session",)
 
@@ -250,8 +247,9 @@ class WatchService(RevisionListener):
     def has_memory_for(self, call: Call) -> bool:
         """Returns whether the server has memory for another large watch response to this call.
 
-        One connection may have far more unsent watch responses than unary responses. Otherwise a few streams that the
-        client does not read would block the client's other streams.
+        A connection's unsent data may reach half of the server's memory limit for responses. This allowance is generous
+        because all streams of a connection share it: a few streams that the client does not read must not block the
+        other streams.
         """
         if self.memory.has_reserve and call.unsent_bytes() < self.memory.bytes_max // 2:
             return True
@@ -326,8 +324,9 @@ class WatchService(RevisionListener):
             self._is_notifying = False
 
     def state_replaced(self, revision: int) -> None:
-        """Wakes `serve_catch_up`, because after the store has been replaced all watchers must catch up from its
-        history.
+        """Starts sending missed events to the watchers after the store has been replaced, as by a Raft snapshot.
+
+        The revisions in between were never applied on this member, so their events are read from the store's history.
         """
         self.wake()
 
@@ -358,6 +357,7 @@ class WatchService(RevisionListener):
         while True:
             self._is_awake.clear()
             try:
+                # Poll in addition to explicit wake-ups. Rebuilding the store, for example, makes all watchers unsynced.
                 async with asyncio.timeout(CATCH_UP_INTERVAL_S if self.sessions else None):
                     await self._is_awake.wait()
             except TimeoutError:

@@ -70,9 +70,9 @@ class BroadcastOwner(ABC):
 
     @abstractmethod
     def advanced(self, broadcast: "Broadcast") -> None:
-        """Called after each response to a shared watch on the cluster.
+        """Called each time the cluster has sent a response to the shared watch `broadcast`.
 
-        The watch may now have reached the same revision as an identical watch, so that the two can be merged.
+        If another shared watch on the same keys has reached the same revision, the two watches can now be merged.
         """
 
     @abstractmethod
@@ -104,7 +104,7 @@ class Broadcast:
         self.name: Final = name
         self.next_revision = start_revision
         self.confirmed_revision = 0
-        """The revision up to which the cluster has sent all events of this watch, as its responses show."""
+        """The cluster has sent the proxy all events of this watch up to and including this revision."""
         self.receivers: Final[dict[Receiver, None]] = {}
         self.task: asyncio.Task[None] | None = None
         self._stream: Stream | None = None

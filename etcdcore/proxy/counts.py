@@ -27,8 +27,7 @@ class ProxyCounts:
         self.upstream_watches = 0
         """The watches that the proxy has open on the cluster. Each serves one or more client watchers."""
         self.events_merged = 0
-        """The events delivered to additional client watchers because several watchers share one watch on the cluster.
-        """
+        """The number of events that the cluster did not have to send again, because clients share one watch."""
         self.renewals = 0
         self.renewals_merged = 0
         """The lease renewals that were not forwarded, because a recent or pending renewal of that lease answered them.

@@ -27,10 +27,10 @@ class FoundEndpoint:
 async def discover(
     domain: str, name: str = "", *, insecure: bool = True, resolver: dns.asyncresolver.Resolver | None = None
 ) -> list[FoundEndpoint]:
-    """Returns the domain's endpoints, those with TLS first. Raises DiscoveryError if there are none.
+    """Looks up an etcd cluster's endpoints in the domain's DNS SRV records. Raises DiscoveryError if there are none.
 
-    `name` is a suffix of the SRV service name, as in etcd. Endpoints without TLS are included only if `insecure` is
-    set.
+    Endpoints with TLS come first. Endpoints without TLS are included only if `insecure` is set. `name` selects one of
+    several clusters in a domain: with "a", the TLS records are those of `_etcd-client-ssl-a._tcp.<domain>`.
     """
     found: list[FoundEndpoint] = []
     suffix = f"-{name}" if name else ""

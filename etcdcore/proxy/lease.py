@@ -1,8 +1,10 @@
-"""The proxy's Lease service. Clients with the same forwarded headers (such as the token) share one keepalive stream.
+"""The proxy's Lease service, which combines the lease renewals of many clients.
 
-While a renewal is in flight to the cluster, further requests for the same lease wait for its response. A response
-younger than FRESH_S is reused too, with the TTL reduced by one second, so that no client is promised more time than the
-lease has.
+Clients that send the same gRPC headers (such as the auth token) share one keepalive stream to the cluster. While a
+renewal is in flight, further requests for the same lease wait for that renewal's response.
+
+The response is also reused for requests that arrive within the next FRESH_S seconds. Its TTL is then reduced by one
+second, so that no client is promised more time than the lease has left.
 """
 
 import asyncio

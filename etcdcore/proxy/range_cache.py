@@ -43,7 +43,11 @@ def _is_before_end(key: bytes, start: bytes, range_end: bytes) -> bool:
 
 @final
 class RangeCache:
-    """An LRU cache of encoded range responses, by auth token and request. `epoch` counts invalidations."""
+    """An LRU cache of encoded range responses, keyed by auth token and request.
+
+    `epoch` increases whenever a write invalidates a key range, so that a response requested before that write can be
+    recognized as possibly stale.
+    """
 
     __slots__ = ("_bytes", "_counts", "_entries", "epoch")
 
@@ -96,7 +100,10 @@ class RangeCache:
 
 
 def _size_of(name: tuple[str, bytes], answer: bytes) -> int:
-    """Returns the size of a cache entry. The request counts twice, because the entry also copies the key range."""
+    """Returns the memory of a cache entry in bytes. `name` is the cache key: (auth token, serialized request).
+
+    The request is counted twice, because the entry keeps a second copy of the request's key and range end.
+    """
     return len(name[0]) + 2 * len(name[1]) + len(answer)
 
 

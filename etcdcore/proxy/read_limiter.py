@@ -57,7 +57,8 @@ class ReadLimiter:
         self._queue_locks: Final[WeakValueDictionary[tuple[int, bool], asyncio.Lock]] = WeakValueDictionary()
         """One lock for each client connection and size class (small or large response).
 
-        Only the call that holds the lock waits for the shared semaphore, so one connection cannot starve the others.
+        A call takes its connection's lock before it waits for a free slot under the proxy's concurrency limit. Each
+        connection thus has only one call per size class waiting for a slot, and cannot starve other connections.
         """
 
     def limit(self, path: str, handler: UnaryHandler) -> UnaryHandler:

@@ -69,8 +69,8 @@ class ProxyWatch(BroadcastOwner):
     def join(self, receiver: Receiver, key: bytes, range_end: bytes, metadata: Mapping[str, str]) -> None:
         """Attaches a client's watcher to a shared watch on the cluster, starting a new shared watch if necessary.
 
-        An existing watch is used if it has the same key range and forwarded headers, and has not passed the client's
-        start revision.
+        An existing watch is reused if it has the same key range and the same gRPC headers (such as the auth token). The
+        watch must also not have delivered the client's start revision yet, or the client would miss events.
         """
         name = (key, range_end, tuple(sorted(forwarded(metadata).items())))
         group = self._groups.setdefault(name, [])
@@ -123,9 +123,10 @@ class _ClientStream:
         self.watchers: Final[dict[int, _Watcher]] = {}
         self._next_id = 0
         self._progress: dict[Broadcast, int] | None = None
-        """The state of the client's pending progress request, or None if there is no such request.
+        """The state of the client's pending watch progress request, or None if there is no such request.
 
-        Maps each shared watch on the cluster to the revision that the watch has confirmed, or to -1 until it replies.
+        The proxy forwards the request to each watch on the cluster that this client uses. The dictionary maps each of
+        those watches to the revision in its reply, or to -1 until the reply arrives.
         """
         self._header: Final = rpc_pb2.ResponseHeader()
         """The header with the highest revision sent on this stream (invariant 2)."""
@@ -175,9 +176,10 @@ class _ClientStream:
     async def _check_access(self, key: bytes, range_end: bytes) -> str:
         """Checks that the client may watch the key range, by reading the range with the client's credentials.
 
-        Returns the reason for a refusal, or "" if the client is permitted. The read's header gives the current revision
-        for the new watcher (invariant 1). The read is linearizable, because the server that the proxy uses may lag
-        behind what the client has already seen.
+        Returns the reason for a refusal, or "" if the client is permitted.
+
+        The read also gives the proxy the cluster's current revision, which a new watcher needs as its starting point.
+        The read is linearizable, so that this revision is not older than any that the client has already seen.
         """
         request = rpc_pb2.RangeRequest(key=key, range_end=range_end, limit=1, keys_only=True)
         try:
@@ -240,9 +242,10 @@ class _ClientStream:
             await broadcast.request_progress()
 
     def progressed(self, broadcast: Broadcast) -> None:
-        """Records the revision that a shared watch on the cluster has confirmed for the client's progress request.
+        """Handles the cluster's reply to a watch progress request that the proxy forwarded for this client.
 
-        When all shared watches that this client uses have replied, sends the client the lowest of their revisions.
+        The client's watchers may use several watches on the cluster, and each watch replies with its own revision. When
+        all have replied, the client gets one progress notification with the lowest of these revisions.
         """
         waiting = self._progress
         if waiting is None or broadcast not in waiting:

@@ -3,9 +3,9 @@
 The rules run in the order of etcd's server/embed/serve.go:
 1. `/v3beta/` is rewritten to `/v3/`.
 2. Without TLS, the Host header must be in the whitelist. This stops DNS rebinding.
-3. While authentication is on, a client certificate with a common name is refused at the gateway, which would not
-   authenticate by that name.
-4. CORS headers are added. An OPTIONS request gets no more than these.
+3. While auth is enabled, the JSON gateway refuses a client whose certificate has a common name. Such a client expects
+   to be logged in under that name, which the gateway does not support.
+4. CORS headers are added to the response. An OPTIONS request gets an empty response with these headers.
 """
 
 import asyncio

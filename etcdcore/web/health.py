@@ -40,9 +40,9 @@ class HealthCounts:
         self.successes = 0
         self.failures = 0
         self.checks: Final[dict[tuple[str, str, str], int]] = {}
-        """The number of runs by page (`livez` or `readyz`), check and result (`success` or `error`)."""
+        """How often each health check has passed or failed. Example key: ("readyz", check name, "success")."""
         self.results: Final[dict[tuple[str, str], int]] = {}
-        """The latest result by page and check: 1 if the check passed, else 0."""
+        """The latest result of each health check: 1 if it passed, else 0. Example key: ("readyz", check name)."""
 
     def record(self, kind: str, check: str, has_passed: bool) -> None:
         ended = (kind, check, "success" if has_passed else "error")

@@ -30,7 +30,7 @@ class ServerStatus(ABC):
     def is_disk_full(self) -> bool:
         """Returns True while this member refuses writes because its disk is full.
 
-        A full disk raises no alarm, so the other members keep accepting writes.
+        Unlike an exceeded quota, a full disk raises no cluster-wide alarm, so the other members keep accepting writes.
         """
 
     @abstractmethod

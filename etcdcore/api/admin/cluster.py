@@ -67,9 +67,9 @@ class ClusterService:
         return self._calls.answer(rpc_pb2.MemberRemoveResponse(members=left), 0)
 
     async def update(self, request: bytes, call: Call) -> bytes:
-        """Replaces a member's peer URLs. Like etcd, it does not validate the URLs.
+        """Replaces a member's peer URLs. As in etcd, the syntax of the URLs is not validated.
 
-        An empty list of URLs is refused, although etcd panics in that case.
+        An empty list of URLs is refused with an error. (The same request makes etcd panic.)
         """
         wanted = parse(rpc_pb2.MemberUpdateRequest, request)
         self._calls.require_admin(call)

@@ -98,7 +98,10 @@ class _Watch(StreamMethod):
 
 @final
 class _Watcher(CallListener):
-    """One call of gRPC's Health/Watch method. The watched service name may still be unknown to the server."""
+    """One call of gRPC's Health/Watch method, which streams the status of one service.
+
+    A client may also watch a service name that the server does not know.
+    """
 
     def __init__(self, service: HealthService, call: Call) -> None:
         self._service: Final = service

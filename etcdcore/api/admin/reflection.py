@@ -86,7 +86,10 @@ def _answer(table: MethodTable, request: ServerReflectionRequest, response: Serv
 
 
 def _find_symbol(name: str) -> FileDescriptor | None:
-    """Finds the file that defines a service, method, message, field or enum. protobuf's pool does not find methods."""
+    """Returns the .proto file that defines a service, method, message, field or enum, or None if the name is unknown.
+
+    Methods need special handling, because protobuf's descriptor pool cannot look up a method by its full name.
+    """
     try:
         return POOL.FindFileContainingSymbol(name)
     except KeyError:

@@ -82,8 +82,8 @@ class Gate:
     def admit(self, call: Call, fault: CoreError | None = None, is_for_learners: bool = False) -> Identity | CoreError:
         """Runs the admission checks and authenticates the caller. Returns the caller's identity, or the error to send.
 
-        `fault` is the error from validating the request, if any. A validation error takes precedence over an
-        authentication error.
+        If the service has already found the request invalid, it passes that error as `fault`. As in etcd, the client
+        then gets `fault` even if its credentials are invalid too.
         """
         error = self.check_call(call, is_for_learners)
         if error is not None:
@@ -115,8 +115,10 @@ class Gate:
     def check_call(self, call: Call, is_for_learners: bool = False) -> CoreError | None:
         """Runs the admission checks that need only the call's headers and not the request message.
 
-        Returns NotSupportedForLearner on a learner (unless `is_for_learners`), InvalidClientApiVersion, NoLeader or
-        None.
+        Returns None if the call may proceed. Otherwise returns one of these errors:
+        - NotSupportedForLearner: this member is a learner, and `is_for_learners` is False.
+        - InvalidClientApiVersion: the header `client-api-version` is not valid UTF-8.
+        - NoLeader: the client requires a leader (the `hasleader` header), and this member knows none.
         """
         if self._admin.is_learner and not is_for_learners:
             return NotSupportedForLearner()
@@ -131,8 +133,8 @@ class Gate:
     def is_token_ahead(self, call: Call) -> bool:
         """Returns whether the call's auth token was issued by a log entry that this member has not applied yet.
 
-        `token_wait` delays such a call. The result can be True while auth is disabled on this member, because the
-        member may not have applied the entry that enables auth either.
+        Such a call has to wait until this member has caught up. That is so even if auth is disabled on this member,
+        because the member may not have applied the entry that enables auth either.
         """
         token = _token_of(call)
         if token is None or index_of(token) <= self._member.applied_index:
@@ -156,10 +158,10 @@ class Gate:
         return found if isinstance(found, CoreError) else Identity(found[0], found[1])
 
     def identify_again(self, call: Call, identity: Identity) -> Identity:
-        """Authenticates the caller again if the auth revision has changed since `identity` was established.
+        """Authenticates the caller again if users, roles or permissions have changed since `identity` was created.
 
-        Otherwise a read that has waited, for example for a read index, would fail with AuthRevisionOld although its
-        simple token is still valid.
+        Such a change can happen while a read waits, for example for a Raft read index. With the old identity the read
+        would fail with AuthRevisionOld, although the client's token is still valid.
         """
         if identity.auth_revision in (0, self._member.admin_state.auth.revision):
             return identity
@@ -195,7 +197,10 @@ class Gate:
         return UserNameEmpty()
 
     def check_keys(self, identity: Identity, keys: Iterable[bytes]) -> CoreError | None:
-        """Checks read permission for the keys of a lease. An administrator passes even with an outdated token."""
+        """Checks that the user may read all of `keys`, the keys attached to a lease. Returns the error, or None.
+
+        An administrator is always permitted, even with a token from an older auth revision.
+        """
         auth = self._member.admin_state.auth
         if not auth.is_enabled:
             return None
@@ -232,10 +237,15 @@ class Gate:
         return state.auth.is_enabled or len(state.members.members) > 1
 
     def attach_caller(self, identity: Identity, command: Command) -> Command | CoreError:
-        """Returns the command to propose, wrapped in `AsUser` if the user's permissions may be checked at apply time.
+        """Prepares a command for proposal to Raft by adding the user who issued it (the `AsUser` wrapper).
 
-        Returns an error instead in three cases: too many committed entries wait to be applied (TooManyRequests), an
-        active alarm forbids the command, or the user may not issue this kind of command.
+        Each member checks that user's permissions when it applies the command. The command is returned unchanged if no
+        such check can be needed.
+
+        Returns an error instead in three cases:
+        - Too many committed entries wait to be applied (TooManyRequests).
+        - An active alarm forbids the command.
+        - The user may not issue this kind of command.
         """
         member = self._member
         if member.pending_count > APPLY_LAG_MAX and member.commit_index - member.applied_index > APPLY_LAG_MAX:

@@ -1,7 +1,9 @@
-"""Adds the admission checks of `Gate.check_call` to the gRPC health, Lock and Election methods.
+"""Wraps the gRPC health, Lock and Election methods in the checks that etcd runs before every call.
 
-These checks refuse a call on a learner, or a call that requires a leader while there is none. The other services run
-the checks themselves. Source: etcd server/etcdserver/api/v3rpc/interceptor.go, which runs before every method.
+The checks (`Gate.check_call`) refuse a call if this member is a learner, or if the client requires a leader and there
+is none. The other services need no wrapper, because they run the checks themselves.
+
+Source: etcd server/etcdserver/api/v3rpc/interceptor.go.
 """
 
 from typing import Final, final
@@ -42,7 +44,10 @@ class _GatedStreamMethod(StreamMethod):
 
 
 def add_gated(table: MethodTable, gate: Gate, methods: MethodTable) -> None:
-    """Adds every method of `methods` to `table`, wrapped so that `Gate.check_call` can refuse each call first."""
+    """Adds every gRPC method of `methods` to `table`, with a wrapper that runs the admission checks before each call.
+
+    For example, the wrapper refuses a call if this member is a learner.
+    """
     for method in methods.unary.values():
         table.add(_GatedMethod(method, gate))
     for stream in methods.streams.values():

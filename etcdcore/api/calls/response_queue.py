@@ -22,21 +22,23 @@ from etcdcore.rpc.response_memory import Holder, ResponseMemory
 from etcdcore.slicing import current_slicer
 
 FIRST_STEP_BYTES: Final = 96 * 1024
-"""The work, measured in bytes, that is done for a response at once, before the response has to queue.
+"""The work budget for the first attempt to build a response. A response that needs more work is queued.
 
-It is enough for about 200 key-value pairs of 256 bytes. `apply.scans` defines the measure.
+Work is measured in bytes: the size of the records read, plus a fixed cost for each key (`apply.scans`). This budget is
+enough for about 200 key-value pairs of 256 bytes.
 """
 STEP_BYTES: Final = 256 * 1024
 ACTIVE_JOBS_MAX: Final = 4
 WAITING_BYTES_MAX: Final = 64 << 20
 """The limit on the total size of one connection's requests whose responses wait to be built.
 
-Further requests are refused, except for writes that have already been applied.
+At the limit, further requests are refused. A write that has already been applied is exempt, because its client must
+learn that the write succeeded.
 """
 JOB_BYTES: Final = 1024
 """The overhead counted towards WAITING_BYTES_MAX for each queued request, in addition to the request's length."""
 POLL_S: Final = 0.005
-"""How often a paused response is checked for whether there is enough memory to continue building it."""
+"""How often to check whether the responses that were paused for lack of memory can continue to be built."""
 
 _log = get_logger()
 
@@ -51,7 +53,7 @@ class ResponseJob(ABC):
 
     @abstractmethod
     def step(self, budget: int) -> int:
-        """Builds the next part of the response, doing about `budget` bytes of work.
+        """Builds the next part of the response. `budget` is roughly the number of bytes to read and encode.
 
         Returns the bytes of memory that the job now holds. The last step sends the response.
         """
@@ -68,7 +70,10 @@ class ResponseJob(ABC):
         return self.call.is_done
 
     def is_applied(self) -> bool:
-        """Returns whether the request has already changed the store. A full queue must not refuse such a request."""
+        """Returns whether this job answers a write that has already been applied to the store.
+
+        Such a job is accepted even if the response queue is full, because it is too late to refuse the write.
+        """
         return False
 
     def delays_compaction(self) -> bool:
@@ -190,12 +195,15 @@ class ResponseQueue:
         self._serve_soon()
 
     def _delays_compaction(self, entry: _Entry) -> bool:
-        """Returns whether a compaction has to wait because this job, or a job queued behind it, reads an old revision.
+        """Returns whether a compaction of the store is waiting for this paused response job to finish.
 
-        Of the queued jobs only the oldest one that answers an applied write needs checking.
+        A compaction waits if the job reads a revision that is to be removed. It also waits if a later job of the same
+        connection, which is queued behind this job, needs such a revision.
         """
         if entry.job.delays_compaction():
             return True
+        # A job that has not started pins a revision only if it answers an applied write. The first such job pins the
+        # oldest revision, so the later ones need no check.
         for waiting in self._lanes[entry.job.call.connection_id()].waiting:
             if waiting.job.is_applied():
                 return waiting.job.delays_compaction()
@@ -224,7 +232,10 @@ def _step(job: ResponseJob, budget: int) -> int:
 
 
 async def wait_for_memory(memory: ResponseMemory) -> None:
-    """Waits until the server's responses are below their memory limit, disconnecting clients that stopped reading."""
+    """Waits until the memory used by unsent responses is below the server's limit.
+
+    While waiting, it frees memory by disconnecting clients that have stopped reading their responses.
+    """
     while memory.is_full:
         memory.relieve(asyncio.get_running_loop().time())
         await asyncio.sleep(10 * POLL_S)

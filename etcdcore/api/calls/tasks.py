@@ -27,7 +27,7 @@ An election's Observe stream, or a Lock call that waits for its lock, occupies a
 INPUT_MESSAGES_MAX: Final = 1024
 """The limit on one streaming call's request messages that the handler has not read yet.
 
-A client that exceeds the limit is not reading its responses, and the call fails.
+Requests pile up when the client keeps sending but does not read its responses. The call fails at this limit.
 """
 INPUT_BYTES_MAX: Final = 4 << 20
 """The limit on the total size of one call's request messages that the handler has not read yet.

@@ -19,14 +19,19 @@ from etcdcore.member.member import Member
 from etcdcore.rpc.calls import Call, CallListener, MethodTable, StreamMethod, UnaryMethod
 
 HELD_BYTES_MAX: Final = 32 << 20
-"""The memory limit for the calls that are delayed until this member has applied the login that issued their token.
+"""The memory limit for gRPC calls that are delayed because this member does not know their auth token yet.
 
-Tokens can be forged, so an unauthenticated client can use this much memory.
+A call with a forged token is delayed too, so even an unauthenticated client can use this much memory.
 """
 CALL_BYTES: Final = 8192
-"""The overhead counted towards HELD_BYTES_MAX for each delayed call. At most 4,096 calls can therefore be delayed."""
+"""The estimated memory of one call that is delayed because this member does not know its auth token yet.
+
+It counts towards HELD_BYTES_MAX, so at most 4,096 calls can be delayed.
+"""
 MESSAGE_BYTES: Final = 64
-"""The overhead counted towards HELD_BYTES_MAX for each message of a delayed call, in addition to the message's length.
+"""The estimated memory overhead of one buffered request message, while its call waits for an auth token check.
+
+The overhead and the message's length count towards HELD_BYTES_MAX.
 """
 
 
@@ -93,10 +98,10 @@ class _WaitingStreamMethod(StreamMethod):
 
 @final
 class _HeldCall(CallListener):
-    """A call that waits for a read index, so that this member learns of the call's auth token.
+    """A gRPC call that is delayed because this member has not yet applied the login that issued its auth token.
 
-    The call's messages are buffered meanwhile, and then passed to the real method. A cancelled call counts towards
-    HELD_BYTES_MAX until the read index completes, because the member keeps the read index request until then.
+    The call waits for a Raft read index. Its request messages are buffered meanwhile, and are then passed to the method
+    that the client called.
     """
 
     __slots__ = ("_bytes", "_call", "_has_ended", "_listener", "_messages", "_wait")
@@ -115,6 +120,8 @@ class _HeldCall(CallListener):
 
     async def _serve(self, method: UnaryMethod | StreamMethod) -> None:
         try:
+            # The member keeps the read index request even if the call is cancelled. A cancelled call therefore counts
+            # towards HELD_BYTES_MAX until the read index completes.
             await self._wait.member.admin.read_index()
             self._hand_over(method)
         finally:
@@ -137,9 +144,9 @@ class _HeldCall(CallListener):
             listener.input_ended()
 
     def _reserve(self, size: int) -> bool:
-        """Charges `size` bytes to the memory of the delayed calls.
+        """Counts `size` more bytes towards the memory limit for delayed calls (HELD_BYTES_MAX).
 
-        Refuses this call and returns False if the total would exceed HELD_BYTES_MAX.
+        If the bytes do not fit, refuses this call and returns False.
         """
         if self._wait.held_bytes + size > HELD_BYTES_MAX:
             self._call.refuse(TooManyRequests())

@@ -32,13 +32,14 @@ class WriteCall(Proposal):
 
 
 def time_out_all(proposals: Sequence[Proposal | None]) -> int:
-    """Fails each `WriteCall` among `proposals` with RequestTimedOut, and returns how many there were.
+    """Fails the gRPC calls that wait for these Raft proposals with RequestTimedOut. Returns the number of calls.
 
-    This function must be in a module that mypyc compiles. In interpreted code, `isinstance` can give wrong results for
-    compiled abstract classes (see `MethodTable`).
+    Proposals that are not a `WriteCall` are skipped.
     """
     count = 0
     for proposal in proposals:
+        # This check must stay in a module that mypyc compiles. In interpreted code, `isinstance` can give wrong results
+        # for compiled abstract classes (see `MethodTable`).
         if isinstance(proposal, WriteCall):
             proposal.time_out()
             count += 1

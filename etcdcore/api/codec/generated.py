@@ -28,7 +28,7 @@ from etcdcore.apply.commands import (
 from etcdcore.pb import rpc_pb2
 
 _OPERANDS: Final = ("version", "create_revision", "mod_revision", "value", "lease")
-"""The name of the `target_union` field for each compare target."""
+"""The field of etcd's Compare message that holds the operand, indexed by the number of the compare target."""
 
 AnyMessage = TypeVar("AnyMessage", bound=Message)
 
@@ -85,10 +85,10 @@ def slow_txn(data: bytes) -> Txn:
 
 
 def make_compare(target: int, result: int, key: bytes, operand: int | bytes, range_end: bytes) -> Compare:
-    """Builds a transaction's Compare from its protobuf fields.
+    """Builds a transaction's Compare from its protobuf fields. `result` is the operator, such as EQUAL or LESS.
 
-    As in etcd, with an unknown `target` both sides count as equal, and with an unknown operator (`result`) the compare
-    succeeds.
+    Invalid enum values are treated as in etcd. If `target` is unknown, the key and the operand are considered equal. If
+    the operator is unknown, the compare succeeds.
     """
     if not 0 <= target <= TARGET_LEASE:
         is_true = result == EQUAL or not 0 <= result <= NOT_EQUAL

@@ -93,7 +93,7 @@ class Contenders:
     async def wait_predecessors_gone(self, create_revision: int) -> None:
         """Waits until all keys of this lock or election that were created before `create_revision` are deleted.
 
-        Only the newest of those keys is watched at a time.
+        The caller watches only the key directly ahead of it in the queue, so a deletion wakes only one waiting client.
         """
         before = rpc_pb2.RangeRequest(
             key=self.prefix,

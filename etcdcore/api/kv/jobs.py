@@ -33,7 +33,7 @@ from etcdcore.rpc.calls import Call
 
 @final
 class KvContext:
-    """The objects that a member's KV and Lease handlers share, such as the settings and the response queue."""
+    """The objects that a member's KV and Lease handlers share, such as the settings and the large-response queue."""
 
     __slots__ = ("gate", "headers", "member", "pacer", "queue", "settings")
 
@@ -64,7 +64,8 @@ class _KvJob(ResponseJob):
     def prepare(self, store: Store, budget: int) -> int:
         """Does the work that precedes building the response, such as checking permissions or evaluating compares.
 
-        Sets `builder` when that work is complete, or fails the call. Returns the unused part of the work `budget`.
+        The method is called repeatedly, until it either sets `self.builder` or fails the call. `budget` is roughly the
+        number of bytes that one call may read. Returns the unused part of the budget.
         """
 
     def begin(self) -> None:
@@ -151,9 +152,10 @@ class RangeJob(_KvJob):
 
 
 class _TxnJob(_KvJob):
-    """The base class of the jobs that build or measure a transaction's response in steps.
+    """The base class of the jobs that build a transaction's response, or compute that response's size, in steps.
 
-    The class evaluates the compares, and collects in `reads` the key ranges that the chosen branches read.
+    The job first evaluates the compares to choose the success or the failure branch. It then collects in `reads` the
+    key ranges whose key-value pairs belong in the response.
     """
 
     __slots__ = ("_compared_count", "_ops", "_scan", "reads", "succeeded", "txn")
@@ -170,7 +172,10 @@ class _TxnJob(_KvJob):
 
     @abstractmethod
     def describe(self, store: Store) -> None:
-        """Creates `builder` for a response with the key ranges in `reads`, or fails the call."""
+        """Sets `self.builder` to a builder for the transaction's response, or fails the call.
+
+        Called after the compares have been evaluated. `self.reads` then lists the key ranges that the response returns.
+        """
 
     def begin(self) -> None:
         self.reads.clear()
@@ -287,11 +292,13 @@ class MeasureJob(_TxnJob):
 
 @final
 class AppliedJob(_KvJob):
-    """Builds the response of an applied write by reading the key-value pairs that the response must contain.
+    """Builds the response to a write that has already been applied.
 
-    Applying a write skips these reads (previous values, and ranges in a transaction). The job's first step must run
-    before the next command is applied, because that step takes the store's current revision as the revision of the
-    write.
+    Such a response can contain many key-value pairs: previous values (`prev_kv`), and the results of ranges in a
+    transaction. These pairs are not read when the write is applied. This job reads them later from the store's history.
+
+    The job must start before the next command is applied, because it assumes that the store's current revision is the
+    revision of the write.
     """
 
     __slots__ = ("_op", "_result")
@@ -314,7 +321,10 @@ class AppliedJob(_KvJob):
 
 
 def _read_of(op: Op) -> Range | None:
-    """Returns the key range whose pairs appear in the response to a Range, Put or DeleteRange, or None if none do."""
+    """Returns the key range that must be read to build the response to `op`, or None if no read is needed.
+
+    A Put or a DeleteRange needs a read only if it requests the previous values (`prev_kv`).
+    """
     if isinstance(op, Put):
         return Range(op.key) if op.prev_kv else None
     if isinstance(op, DeleteRange):

@@ -129,7 +129,10 @@ def _order_fault(wanted: Range) -> CoreError | None:
 
 
 def _pair(record: bytes, keys_only: bool) -> bytes:
-    """Encodes a record as a `kvs` field. With `keys_only` the lease is omitted too, as in etcd 3.7."""
+    """Encodes a stored key-value record as one element of `RangeResponse.kvs`.
+
+    With `keys_only`, the value and the lease id are omitted, as in etcd 3.7.
+    """
     if keys_only:
         pair = decode_record(record)
         record = encode_pair(KeyValue(pair.key, pair.create_revision, pair.mod_revision, pair.version, b"", 0))

@@ -28,8 +28,8 @@ _SMALL_PART_BYTES: Final = 1024
 class _Field:
     """One part of a response that is still to be encoded.
 
-    Depending on `kind`, `data` holds literal bytes, the protobuf tag of a nested message, or the tag of the key-value
-    pairs that `scan` reads.
+    A part is literal bytes, the start or the end of a nested message, or the key-value pairs of a range. `data` holds
+    the literal bytes or the part's protobuf tag. `scan` reads the key-value pairs from the store.
     """
 
     __slots__ = ("data", "kind", "scan")
@@ -55,8 +55,9 @@ class ResponseBuilder:
         self._fields: Final[deque[_Field]] = deque()
         self._parts: Final[list[bytes]] = [header]
         self._open: Final[list[tuple[int, int]]] = []
-        """For each unfinished nested message: the index of its tag in `_parts`, and `size_bytes` at the message's
-        start.
+        """A stack of the nested protobuf messages whose length is not known yet.
+
+        Each entry is (index of the message's tag in `_parts`, size of the response when the message began).
         """
         self.size_bytes = len(header)
         self.oldest_revision = revision
@@ -151,9 +152,9 @@ class ResponseBuilder:
         return 0 if scan is None else scan.held_bytes
 
     def step(self, store: Store, budget: int, keeps_pairs: bool = True) -> None:
-        """Encodes the next fields of the response, doing about `budget` bytes of work.
+        """Encodes the next fields of the response. `budget` is roughly the number of bytes to read and encode.
 
-        If `keeps_pairs` is False, the key-value pairs are only counted in `size_bytes` and then discarded.
+        Pass `keeps_pairs=False` to compute only the response's size. The key-value pairs are then discarded.
         """
         fields = self._fields
         while fields:

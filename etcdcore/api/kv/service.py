@@ -94,15 +94,18 @@ class KvService:
     def _is_permitted(self, command: Command) -> bool:
         """Returns whether the command's user currently has the permissions that the command needs.
 
-        The response size of a forbidden write is not computed. Such a write is proposed, and is refused when it is
-        applied.
+        This is only a preliminary check, which avoids computing the response size of a forbidden write. The check that
+        refuses the write runs when the write is applied.
         """
         if not isinstance(command, AsUser):
             return True
         return self.member.permissions.check_command(command.user_name, command.auth_revision, command.command) is None
 
     def read(self, wanted: Range, identity: Identity, call: Call) -> None:
-        """Answers a Range request. The caller has authenticated the client and waited for a read index if necessary."""
+        """Answers a Range request.
+
+        The client must already be authenticated. For a linearizable read, the wait for the read index must be over.
+        """
         if call.is_done:
             return
         if self.member.store.counts.range_count % RANGES_PER_SAMPLE:
@@ -129,7 +132,7 @@ class KvService:
     def read_transaction(self, txn: Txn, identity: Identity, call: Call) -> None:
         """Answers a read-only transaction.
 
-        The caller has authenticated the client and waited for a read index if necessary.
+        The client must already be authenticated. For a linearizable read, the wait for the read index must be over.
         """
         if call.is_done:
             return
@@ -148,7 +151,8 @@ class KvService:
 class KvCall(WriteCall):
     """A Put, DeleteRange or Txn call that is answered when its write has been applied.
 
-    `reading_op` is the write operation if the response may contain key-value pairs, and None otherwise.
+    If the response may contain key-value pairs (for example with `prev_kv`), pass the request as `reading_op`, so that
+    the pairs can be read after the write. Otherwise pass None.
     """
 
     __slots__ = ("_context", "_paced_key_count", "_reading_op")

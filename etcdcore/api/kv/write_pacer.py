@@ -36,9 +36,10 @@ class WritePacer:
         self._is_due = False
 
     def add(self, key_count: int, request_bytes: int, propose: Callable[[], None]) -> bool:
-        """Calls `propose` as soon as `key_count` more keys fit within the limit on the keys of writes in flight.
+        """Calls `propose` to start a write that accesses `key_count` keys, either now or after earlier writes finish.
 
-        Returns False, and never calls `propose`, if too many commands are already waiting.
+        The write waits if the writes in flight would otherwise access more than KEYS_IN_FLIGHT_MAX keys in total.
+        Returns False, and never calls `propose`, if too many writes are already waiting.
         """
         if not self._waiting and self._fits(key_count):
             self._key_count += key_count

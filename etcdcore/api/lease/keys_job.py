@@ -18,7 +18,10 @@ _REFERENCE_BYTES: Final = 8
 
 @final
 class LeaseKeysJob(ResponseJob):
-    """Builds a LeaseTimeToLive response in steps. The response lists the keys that the lease had at the first step."""
+    """Builds, in steps, a LeaseTimeToLive response that lists the keys attached to the lease.
+
+    The list of keys is copied when the job starts, so later changes of the lease do not appear in the response.
+    """
 
     __slots__ = ("_context", "_granted_s", "_identity", "_keys", "_lease_id", "_left_s", "_parts", "_size_bytes")
 
@@ -56,10 +59,10 @@ class LeaseKeysJob(ResponseJob):
         return self._size_bytes + _REFERENCE_BYTES * len(self._keys)
 
     def _begin(self, budget: int) -> bool:
-        """Copies the lease's keys and encodes the start of the response.
+        """Copies the list of the lease's keys and encodes the start of the response. Returns True if it has done so.
 
-        Returns False, without copying, if `budget` is that of the small first step and the lease has too many keys for
-        that step. The job then has to queue.
+        Every response is first attempted with a small work `budget`, and is queued if that does not suffice. If the
+        lease has too many keys for that first attempt, the method copies nothing and returns False.
         """
         times = rpc_pb2.LeaseTimeToLiveResponse(ID=self._lease_id, TTL=-1)
         lease = self._context.member.lessor.leases.get(self._lease_id)

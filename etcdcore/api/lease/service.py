@@ -336,9 +336,10 @@ class TimeToLiveMethod(UnaryMethod):
 
 @final
 class _TimesLookup(Proposal):
-    """One LeaseTimeToLive call.
+    """Finds the remaining TTL of a lease for one LeaseTimeToLive call, asking the leader if necessary.
 
-    If the client asks for the lease's keys, the call first waits for a read index, because this member may lag.
+    If the client also requests the lease's keys, the call first waits for a read index. The keys are read from this
+    member's state, which may lag behind the leader's.
     """
 
     __slots__ = ("_call", "_identity", "_lease_id", "_service", "_wants_keys")

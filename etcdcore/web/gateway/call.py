@@ -1,6 +1,6 @@
 """A gRPC call made by the JSON gateway. It queues the service's responses for the task of the HTTP request.
 
-The method table counts it like any gRPC call, because etcd's gateway is a gRPC client of its own server.
+The call is counted in the gRPC metrics. The same happens in etcd, whose gateway is a gRPC client of its own server.
 
 Invariants:
 1. The request's task receives all messages in order, and then the status.

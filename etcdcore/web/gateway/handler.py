@@ -148,8 +148,8 @@ class Gateway:
     async def _read_one(self, route: Route, request: HttpRequest) -> bytes:
         """Reads the single JSON message in a request's body and returns it as protobuf bytes. Raises _Refused.
 
-        For a server-streaming method, reading stops after the first JSON object. Over a websocket the body would not
-        end before the response does.
+        For a server-streaming method, reading stops after the first JSON object instead of at the end of the body. A
+        websocket client keeps the body open while it receives responses, so waiting for the end would hang.
         """
         body = bytearray()
         splitter = JsonSplitter(self._json_bytes_max)
@@ -219,7 +219,7 @@ class Gateway:
     async def _serve_input(self, route: Route, request: HttpRequest, call: GatewayCall, listener: CallListener) -> None:
         """Passes each JSON message in the body of a bidirectional streaming request to the gRPC service.
 
-        An error fails only this call.
+        Errors are logged and not raised, so that they cannot affect other requests.
         """
         splitter = JsonSplitter(self._json_bytes_max)
         try:

@@ -27,7 +27,8 @@ def write_small(kind: type[Message], response: bytes) -> bytes:
 def holder_of_task(memory: ResponseMemory) -> Holder:
     """Returns a `Holder`, which counts the current HTTP response towards the server's memory limit for responses.
 
-    If the client stops reading while the memory is needed, the current task is cancelled to disconnect the client.
+    If this client stops reading and other responses need the memory, the client is disconnected. The holder does that
+    by cancelling the task that called this function.
     """
     task = asyncio.current_task()
     assert task is not None
@@ -38,10 +39,10 @@ def holder_of_task(memory: ResponseMemory) -> Holder:
 
 @final
 class JsonBody(AsyncIterator[bytes]):
-    """Yields the JSON of one large response in pieces. Each piece is converted when the client has read the previous
-    one.
+    """Yields the JSON of one large response in pieces.
 
-    The response counts towards the server's memory limit for responses until the HTTP server calls `aclose`.
+    A piece is converted from protobuf only when the client has read the previous piece. The response counts towards the
+    server's memory limit for responses until the HTTP server calls `aclose`.
     """
 
     def __init__(self, kind: type[Message], response: bytes, memory: ResponseMemory) -> None:

@@ -78,9 +78,10 @@ def write_field(message: Message, number: int) -> str:
 
 
 def empty_message_of(scratch: Message, number: int) -> tuple[bool, Message | None]:
-    """Describes the protobuf field with this `number` in the message `scratch`, which may be modified.
+    """Returns (whether the field is repeated, an empty message of the field's type) for one protobuf field.
 
-    Returns whether the field is repeated, and an empty message of the field's type (None for a scalar field).
+    The second value is None for a scalar field. `number` is the field's number in `scratch`. Pass an empty throwaway
+    message as `scratch`, because the returned message is created inside it.
     """
     field = _field_of(scratch, number)
     if field.kind != _MESSAGE:

@@ -26,8 +26,9 @@ class Route:
 
 
 def _unary(service: str, package: object, paths: dict[str, str], prefix: str = "") -> dict[str, Route]:
-    """Returns the routes of one service's unary methods. Their messages are named `<prefix><Method>Request` and
-    `...Response`.
+    """Returns the JSON gateway's routes for the unary methods of one gRPC service.
+
+    The message classes are found in `package` by name: `<prefix><Method>Request` and `<prefix><Method>Response`.
     """
     return {
         path: Route(

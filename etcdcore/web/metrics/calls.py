@@ -1,7 +1,7 @@
 """Metrics of gRPC calls by method, under the names of etcd's gRPC middleware.
 
-The messages of unary calls are derived from the call counts, as in that middleware. A started call counts as one
-received message, and a finished call as one sent message, even if it failed.
+For unary methods, the numbers of received and sent messages are computed from the numbers of calls. As in etcd, a
+started call counts as one received message. A finished call counts as one sent message, even if the call failed.
 """
 
 from collections.abc import Iterator

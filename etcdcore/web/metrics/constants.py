@@ -1,7 +1,10 @@
-"""etcd metrics that this server always reports as zero, because what they measure does not exist. Dashboards need them.
+"""etcd metrics that do not apply to this server. They are reported as zero, because etcd dashboards expect them.
 
-This server has no v2 store and is not a proxy. Its storage engine, LMDB, has no rebalance or spill phase in a commit.
-Compaction has no separate pause for the index. A snapshot from another member is not saved as a file beside the store.
+They measure things that this server does not have:
+- the v2 store and the proxy mode;
+- the rebalance and spill phases of a bbolt commit (this server uses LMDB);
+- a separate pause for compacting the index;
+- saving a snapshot from another member as a file beside the store.
 """
 
 from collections.abc import Iterator

@@ -43,7 +43,10 @@ As in etcd, the other per-peer counters appear only when they exceed 0.
 
 
 def peer_families(member: Member, transport: PeerTransport | None) -> Iterator[Family]:
-    """Yields the `etcd_network_*` metrics of the peers. Without a transport, only `known_peers` has samples."""
+    """Yields the `etcd_network_*` metrics, which describe this member's connections to the other members.
+
+    If `transport` is None, there are no connections, and only the metric `etcd_network_known_peers` has values.
+    """
     own_id = f"{member.member_id:x}"
     members = member.admin_state.members
     known = dict.fromkeys(sorted(members.members), 1) | dict.fromkeys(sorted(members.removed), 0)
