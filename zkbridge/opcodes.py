@@ -40,10 +40,10 @@ CLOSE_SESSION: Final = -11
 CREATE_SESSION: Final = -10
 ERROR: Final = -1
 SETTLE_PARENTS: Final = -100
-"""The opcode of an internal write that brings the stored pzxid and child counter of parent znodes up to date.
+"""The opcode of an internal write that stores the current pzxid and child counter of some znodes in etcd.
 
-The write is needed after an expired lease or an etcd client has changed their children. No ZooKeeper client sends this
-opcode, and the write has no reply.
+The stored values become stale when a child is created or deleted without a ZooKeeper request: by an etcd client, or by
+the expiry of an etcd lease. No ZooKeeper client sends this opcode, and the write has no reply.
 """
 
 PING_XID: Final = -2

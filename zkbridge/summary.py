@@ -27,8 +27,8 @@ _NO_VALUE: Final = -(2**61)
 class Summary:
     """Accumulates integer observations, such as latencies in milliseconds.
 
-    `count` and `total` survive a reset, because Prometheus treats them as counters. Most values equal the previous
-    value, so the values are run-length encoded and a repeat costs only one addition.
+    `count` and `total` survive a reset, because Prometheus treats them as counters. Consecutive observations are often
+    equal, so they are stored run-length encoded. Recording a repeated value then costs only one addition.
     """
 
     __slots__ = (

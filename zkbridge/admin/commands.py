@@ -46,7 +46,7 @@ Run = Callable[[AdminStatus, Mapping[str, list[str]]], Fields]
 class Command:
     """One AdminServer command. The first of `names` is its primary name, and the others are aliases.
 
-    A non-empty `instead` disables the command, and is an error text that says what to use instead. Only an HTTP client
+    A disabled command has an error text in the field `instead`, which recommends an alternative. Only an HTTP client
     with all permissions on the root znode gets that text.
     """
 

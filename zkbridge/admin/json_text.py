@@ -36,7 +36,7 @@ class Entries:
 
 
 _SCALARS: Final = frozenset({bool, int, float, str})
-"""The JSON scalar types. The writer formats them without a recursive call, as a list may have a million paths."""
+"""The JSON scalar types. They are formatted without a recursive call, because a list may have a million paths."""
 _encode: Final = json.JSONEncoder(ensure_ascii=False).encode
 
 

@@ -39,7 +39,10 @@ async def open_ports(
 
 
 async def _open(http_port: HttpPort, host: str, port: int, settings: str) -> None:
-    """Makes `http_port` listen. On failure, the OSError advises changing the flags and keys in `settings`."""
+    """Makes `http_port` listen on the host and port. Raises OSError on failure.
+
+    `settings` holds the names of the flags and zoo.cfg keys that choose the address. The error message includes them.
+    """
     try:
         await http_port.open(host, port)
     except OSError as error:

@@ -61,9 +61,10 @@ _FOREIGN: Final = re.compile(
 )
 """Matches environment variables of Confluent's and Bitnami's ZooKeeper images that have no effect in this image."""
 _TAKEN_FROM_OTHERS: Final = ("admin.enableServer", "admin.serverAddress", "maxClientCnxns", "maxCnxns")
-"""The access-restricting zoo.cfg keys that this image also takes from Confluent's and Bitnami's variables.
+"""The zoo.cfg keys that can also be set through the environment variables of Confluent's and Bitnami's images.
 
-If such a variable requests any other restriction that is not in force, `zkbridge serve` refuses to start.
+All of these keys restrict access. Those images have variables for further restrictions, which this image does not
+convert. `zkbridge serve` refuses to start if such a restriction is requested and would not be enforced.
 """
 
 
@@ -83,7 +84,10 @@ class Start:
 
 
 def plan(words: Sequence[str], environment: Mapping[str, str], mounted: str | None) -> Start:
-    """Decides what the container runs. `words` is the command line, and `mounted` the text of a zoo.cfg, if any."""
+    """Decides which command the container runs.
+
+    `words` is the container's command line. `mounted` is the text of the user's zoo.cfg, or None if there is none.
+    """
     first = Path(words[0]).name if words else ""
     if first in ETCD_WORDS:
         return Start(("etcdcore", *words[1:]))
@@ -192,8 +196,8 @@ def _named_file(words: Sequence[str], environment: Mapping[str, str]) -> Path | 
 def _scripts_folder(words: Sequence[str], environment: Mapping[str, str]) -> str:
     """Returns the directory from which to load java.env and similar scripts.
 
-    This is the image's configuration directory. If that directory has no scripts and the user specified a zoo.cfg, it
-    is the directory of that zoo.cfg.
+    Normally this is the image's configuration directory. If no scripts are there and the user gave the path of a
+    zoo.cfg, the directory of that zoo.cfg is used instead.
     """
     named, own = _named_file(words, environment), _conf_dir(environment)
     return own if named is None or script_paths(Path(own)) else str(named.parent)
@@ -257,9 +261,10 @@ def _server_process() -> tuple[str, list[str]]:
 
 
 def _adopt_server_identity(process: str, environment: Mapping[str, str]) -> Mapping[str, str]:
-    """Switches from root to the user of the server process with the pid `process`, and returns its environment.
+    """Returns the environment variables of the server process, whose pid is `process`.
 
-    The health check executes java.env, which the server's user may edit, so the check must not run as root.
+    If the health check runs as root, this function first switches to the server's user. The check executes java.env,
+    which that user may edit, so running it as root would give the user root's privileges.
     """
     try:
         status = os.stat(f"/proc/{process}")

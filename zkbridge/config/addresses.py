@@ -38,11 +38,13 @@ def every_interface(host: str) -> str:
 def client_address(
     sources: Sources, member: ServerLine | None, my_id: int | None, is_secure: bool = False
 ) -> tuple[str, int | None]:
-    """Returns the host and port for plaintext clients, from --client-addr, else clientPort, else the server.N line.
+    """Returns the host and port on which the server accepts plaintext clients.
 
-    `is_secure` means that the server has a TLS port. The plaintext port is then optional, and None if it is not set.
+    They come from --client-addr, else from clientPort, else from this server's server.N line (`member`). Unlike in
+    ZooKeeper, that line is used even if there is no file `myid`.
 
-    Unlike ZooKeeper, this server uses the client port of the server.N line even if there is no file `myid`.
+    `is_secure` means that the server also has a TLS port. The plaintext port is then optional, and None if it is not
+    set.
     """
     address = flag_address(sources, settings.CLIENT_ADDR, settings.CLIENT_PORT_DEFAULT)
     if address is not None:

@@ -28,7 +28,11 @@ def settings_of(
     listened: tuple[str, ...],
     learners: frozenset[str] = frozenset(),
 ) -> EnsembleSettings:
-    """Builds the ensemble settings from the given member names and peer URLs. All other values come from the flags."""
+    """Builds the cluster settings of the etcd member that is embedded in this server.
+
+    The arguments replace etcd's flags --name, --initial-cluster, --initial-advertise-peer-urls and --listen-peer-urls.
+    `learners` names the non-voting members. All other values are read from the command-line flags.
+    """
     return EnsembleSettings(
         name=name,
         initial_cluster=cluster,

@@ -170,8 +170,8 @@ def _check_store(config: Config, sources: Sources) -> None:
 def _has_data(data_dir: Path) -> bool:
     """Returns True if the directory holds etcd data, or the marker file `initialize` that permits an empty start.
 
-    With `db.autocreate=false`, this server does not start without one of the two. ZooKeeper starts but serves no
-    client. Unlike ZooKeeper, this server does not delete the marker file.
+    With `db.autocreate=false`, this server refuses to start if the result is False. ZooKeeper would start, but serve no
+    client. ZooKeeper also deletes the marker file, which this server does not.
     """
     return (data_dir / "member").exists() or (data_dir / "initialize").exists()
 

@@ -48,7 +48,10 @@ class QuorumPeer:
     voters_min: int
     """The minimum number of participants that must remain after a `reconfig`."""
     unresolved_hosts: tuple[str, ...] = ()
-    """This server's host names that did not resolve when the file was read. See `wait_own_addresses`."""
+    """The host names in this server's own server.N line that did not resolve when the zoo.cfg was read.
+
+    The server waits for them to resolve before it opens its quorum port.
+    """
 
 
 def quorum_of(
@@ -183,9 +186,10 @@ def _ensemble(
 
 
 def _listen_urls(own: ServerLine, addresses: Mapping[str, str], scheme: str) -> tuple[str, ...]:
-    """Returns the etcd peer URLs on which this server listens.
+    """Returns the etcd peer URLs on which this server listens, one for each address in its server.N line `own`.
 
-    A host name that has not resolved stays in its URL. The embedded etcd member refuses to listen on such a URL.
+    `addresses` maps each host name to its IP address, or to "" if the name has not resolved yet. In that case the URL
+    contains the name, and cannot be listened on until the name is replaced by an address.
     """
     return tuple(dict.fromkeys(peer_url(addresses[host] or host, port, scheme) for host, port, _ in own.addresses))
 
@@ -193,9 +197,10 @@ def _listen_urls(own: ServerLine, addresses: Mapping[str, str], scheme: str) -> 
 def wait_own_addresses(peer: QuorumPeer, ensemble: EnsembleSettings) -> EnsembleSettings:
     """Waits until this server's host names resolve, and returns `ensemble` with the resolved addresses to listen on.
 
-    DNS can lag after a Kubernetes pod starts. Raises ConfigError after RESOLVE_TIMEOUT_S. Listening on all interfaces
-    instead would open the quorum port to networks that the zoo.cfg does not list. ZooKeeper retries three times and
-    exits (QuorumCnxManager.Listener).
+    The wait is needed because DNS can lag after a Kubernetes pod starts. After RESOLVE_TIMEOUT_S it raises ConfigError.
+    The server does not fall back to all interfaces, because that would expose the quorum port to other networks.
+
+    ZooKeeper retries three times and then exits (QuorumCnxManager.Listener).
     """
     deadline = time.monotonic() + RESOLVE_TIMEOUT_S
     while True:
@@ -222,8 +227,9 @@ def _is_wildcard(host: str) -> bool:
 def _dialed(host: str, is_own: bool) -> str:
     """Returns the host to put into a member's peer URL, given the host in the member's server.N line.
 
-    Only a wildcard such as 0.0.0.0 is replaced. In another server's line it becomes the loopback address. In this
-    server's own line it becomes the machine's host name, until another member reports the real address.
+    The host is returned unchanged unless it is a wildcard such as 0.0.0.0, which identifies no machine. A wildcard in
+    another server's line becomes the loopback address. A wildcard in this server's own line (`is_own`) becomes the
+    machine's host name. That name serves until this server learns its real address from another member.
     """
     if not _is_wildcard(host):
         return host

@@ -127,9 +127,10 @@ def _quorum_faults(settings: Mapping[str, str], ensemble: EnsembleSettings | Non
 
 
 def _holds(asked: AskedRestriction, exposure: Exposure) -> bool:
-    """Returns True if the server already enforces the restriction that a container image's variable requests.
+    """Returns True if the server would enforce the access restriction that an environment variable requests.
 
-    The caller has checked that the equivalent zoo.cfg key is not set.
+    The variable belongs to a ZooKeeper container image, and the zoo.cfg does not set the equivalent key. The
+    restriction may hold anyway. For example, a limit on the AdminServer's address holds if the AdminServer is disabled.
     """
     name, value = asked.key, asked.value
     key = find_key(name)

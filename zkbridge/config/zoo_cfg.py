@@ -49,25 +49,24 @@ _EMPTY_IS_UNSET: Final = ("ssl.", "authProvider", "admin.")
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One zoo.cfg line or JVM system property, with the result of validating it.
-
-    - `written` is the key as the user spelled it, and `name` is the key without the prefix `zookeeper.`.
-    - `key` is the key's declaration. It is None if the key is unknown or the entry is ignored.
-    - `refusal` is an error that prevents startup, and `warning` is a warning. Either may be empty. Neither text
-      includes the key.
-    - `shown_key` is the key for display. It is masked if the supposed key may be a stray password.
-    - `origin` names the variable and script that set a system property. It is empty for a zoo.cfg line.
-    """
+    """One zoo.cfg line or JVM system property, with the result of validating it."""
 
     line: int
     written: str = field(repr=False)
+    """The key as the user spelled it."""
     name: str = field(repr=False)
+    """The key without the prefix `zookeeper.`."""
     value: str = field(repr=False)
     key: ZooKey | None
+    """The declaration of this zoo.cfg key; None if the key is unknown or the entry is ignored."""
     refusal: str = ""
+    """An error message that prevents startup, or "". The message does not repeat the key."""
     warning: str = ""
+    """A warning to log at startup, or "". The message does not repeat the key."""
     shown_key: str = ""
+    """The key for display. It is masked if it may be a password that has slipped onto a line of its own."""
     origin: str = ""
+    """The environment variable and script that set this system property; empty for a zoo.cfg line."""
 
     @property
     def shown_value(self) -> str:
@@ -78,10 +77,11 @@ class Entry:
 
     @property
     def is_zookeepers_form(self) -> bool:
-        """True if ZooKeeper would honor this entry as it is spelled, with or without the prefix `zookeeper.`.
+        """True if ZooKeeper itself would honor this entry, which depends on whether the key has the prefix
+        `zookeeper.`.
 
-        ZooKeeper accepts one spelling in a zoo.cfg and one as a system property. zkbridge accepts both spellings in
-        both.
+        For example, ZooKeeper reads `skipACL` in a zoo.cfg, but `zookeeper.skipACL` as a system property. zkbridge
+        accepts both spellings from both sources.
         """
         is_bare = self.key is not None and self.key.is_bare
         has_prefix = self.written.startswith(PREFIX)
@@ -92,8 +92,8 @@ class Entry:
 class ZooCfg:
     """A parsed and validated zoo.cfg, possibly merged with JVM system properties.
 
-    `settings` maps each known, accepted key to its unparsed value. `refusals` are errors that prevent startup. Errors
-    and `warnings` start with the key. `notes` are informational messages about keys that have no effect.
+    `settings` maps each valid key to its unparsed value. `refusals` are errors that prevent startup. Each message in
+    `refusals` and `warnings` has the form `key: reason`. `notes` are log messages about keys that have no effect.
     """
 
     settings: dict[str, str] = field(repr=False)
@@ -183,9 +183,10 @@ def _merged(entries: Sequence[Entry]) -> ZooCfg:
 
 
 def _contradicts(earlier: Entry, later: Entry) -> bool:
-    """Returns True if two entries give different values to an access-control key and ZooKeeper honors only `earlier`.
+    """Returns True if two entries for one access-control key conflict, so that neither can safely be chosen.
 
-    ZooKeeper ignores `later` if it has a wrong or missing `zookeeper.` prefix.
+    They conflict if their values differ and ZooKeeper would ignore `later` because of a wrong or missing `zookeeper.`
+    prefix. ZooKeeper would then use `earlier`, whereas this server normally uses the last entry.
     """
     is_about_access = later.key is not None and (later.key.restricts or later.key.grants)
     is_other_value = earlier.value.strip() != later.value.strip()
@@ -229,8 +230,8 @@ def is_off(value: str) -> bool:
 def entry_of(one: Property, *, is_key_shown: bool) -> Entry:
     """Validates one zoo.cfg line or system property.
 
-    If `is_key_shown` is false, the key may be a stray password. It is then masked in messages, unless it is a known key
-    or resembles one.
+    A password that has slipped onto a line of its own is parsed as a key. The caller passes `is_key_shown=False` if it
+    suspects this. Messages then mask the key, unless it is a known key or resembles one.
     """
     written = one.key.strip()
     name = written.removeprefix(PREFIX)

@@ -1,8 +1,8 @@
 """Generates `records.py` from the jute schema: `python -m zkbridge.jute.generate [--check]`.
 
-A "run" is a sequence of fixed-size fields plus the length prefix that follows them. A nested record of fixed size, such
-as Stat, is part of the run. The generated code packs or unpacks a whole run with one `struct` call, and reads strings
-and buffers by slicing.
+For speed, the generated code packs or unpacks consecutive fixed-size fields with one `struct` call. This module calls
+such a sequence a "run". A run includes nested records of fixed size, such as Stat, and the length prefix of the field
+that follows. Strings and buffers are read by slicing.
 
 The generated methods `decode` and `decode_from` each contain the full decoder, because calling one from the other would
 add a fifth to the time for a small record. Generated local variables end in `_`, so that they cannot collide with a

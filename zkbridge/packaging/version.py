@@ -5,7 +5,7 @@
     0.2.0.post20270105093000+compiled    the compiled wheel of that commit
 
 The version consists of the `__version__` in the sources and the commit's date, because both are available in a shallow
-clone and in a source archive. setuptools-scm would need the tags and the commit count, which are not.
+clone and in a source archive. setuptools-scm needs the tags and the commit count, which are missing there.
 
 `python3 zkbridge/packaging/version.py` prints the version. Hatchling loads this file by its path.
 """
@@ -77,10 +77,10 @@ def _source_version(root: Path) -> str:
 
 
 def _is_first_commit_of(root: Path, release: Release) -> bool:
-    """Returns True if HEAD gets the bare version `release`, without a `.post` suffix.
+    """Returns True if HEAD is the release commit, whose version is plain X.Y.Z without a `.post` suffix.
 
-    HEAD must have the release's tag, and its parent must declare a lower `__version__`. Otherwise the parent would
-    already have a `.post` version of this release, which sorts higher.
+    HEAD must have the tag vX.Y.Z, and must be the commit that raised `__version__` to X.Y.Z. If an earlier commit had
+    raised it, that commit's version X.Y.Z.postN would sort higher than the version of HEAD.
     """
     if tagged_release(root, "--points-at") != release:
         return False
@@ -88,9 +88,10 @@ def _is_first_commit_of(root: Path, release: Release) -> bool:
 
 
 def _commit_date_s(root: Path) -> int | None:
-    """Returns HEAD's commit date, raised where needed so that every commit is at least a second later than its parents.
+    """Returns HEAD's commit date in Unix seconds, adjusted so that each commit is later than its parents.
 
-    A rebase gives many commits the same date, and a wrong clock can date a commit before its parent.
+    The date is part of the package version, which must grow with every commit. Raw dates do not always grow: a rebase
+    gives many commits the same date, and a clock can be wrong.
     """
     dates_s: dict[str, int] = {}
     for line in _git(root, "rev-list", "--timestamp", "--parents", "--topo-order", "--reverse", "HEAD").splitlines():

@@ -149,7 +149,8 @@ def _run_pip(kind: BuildKind, python: str, version: str, sources: Path, target: 
 def _python_with_pip() -> str:
     """Returns the path of a Python interpreter that has pip.
 
-    This is the running interpreter if possible. Debian's lacks pip, so a virtual environment is created for it.
+    This is the running interpreter if it has pip. Debian's system Python does not, and in that case a virtual
+    environment with pip is created.
     """
     if importlib.util.find_spec("pip") is not None:
         return sys.executable

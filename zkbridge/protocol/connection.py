@@ -28,8 +28,8 @@ FOUR_LETTER_WORDS: Final[frozenset[bytes]] = frozenset(
 class ClientStream:
     """Splits a client's bytes into frames, or sets `four_letter_word` if the stream begins with such a word.
 
-    The word `stmk` is followed by a trace mask, and `mask` holds the mask's bytes that have arrived. `four_letter_word`
-    is set before the mask is complete, because the server does not need the mask to refuse the word.
+    Only the word `stmk` (set trace mask) has an argument, whose 8 bytes are collected in `mask`. `four_letter_word` is
+    set even while `mask` is incomplete, so that the server can refuse a disabled `stmk` at once.
     """
 
     __slots__ = ("_began", "_splitter", "four_letter_word", "mask")

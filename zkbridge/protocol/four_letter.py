@@ -37,7 +37,7 @@ ZOOKEEPER_VERSION: Final = "3.9.4"
 FULL_VERSION: Final = f"{ZOOKEEPER_VERSION}-zkbridge-{__version__}, built on 2026-11-22 00:00 UTC"
 """The version string in ZooKeeper's format.
 
-The zkbridge version stands where ZooKeeper has its commit hash. The date is there because monitoring tools parse it.
+The zkbridge version takes the position of ZooKeeper's commit hash. The date is there because monitoring tools parse it.
 """
 
 TRACE_MASK: Final = 306

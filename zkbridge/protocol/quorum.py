@@ -21,17 +21,7 @@ PEER_STATES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class QuorumStatus:
-    """The state of the ensemble as one server sees it. All IDs are ZooKeeper server IDs, or -1 if unknown.
-
-    - `learner_ids` are the followers and observers that recently answered the leader, and `synced_ids` are those that
-      are up to date. `led_ms` is the time since this server became leader. Only the leader sets these three and
-      `pending_sync_count`.
-    - `proposal_bytes` holds the size of the last, the smallest and the largest write to the log, or -1.
-    - `writer_id` is the server that validates and commits all writes, normally the leader.
-    - `forwards` counts the requests that this server forwarded to that server and that have no result yet.
-      `forward_lag_ms` is the age of the oldest such request.
-    - `forwards_waiting` counts the requests that other servers forwarded to this server and that it cannot process yet.
-    """
+    """The state of the ensemble as one server sees it. All IDs are ZooKeeper server IDs, or -1 if unknown."""
 
     own: ServerLine
     client_address: str
@@ -39,14 +29,23 @@ class QuorumStatus:
     mode: str
     leader_id: int
     learner_ids: tuple[int, ...] = ()
+    """The followers and observers that recently answered this server, if it is the leader. Otherwise empty."""
     synced_ids: frozenset[int] = frozenset()
+    """The followers and observers that are up to date with this server, if it is the leader. Otherwise empty."""
     led_ms: int = 0
+    """The time since this server became the leader, or 0 if it is not the leader."""
     pending_sync_count: int = 0
+    """The number of unanswered sync requests of this server's clients, if it is the leader. Otherwise 0."""
     proposal_bytes: tuple[int, int, int] = (-1, -1, -1)
+    """The sizes of the last, the smallest and the largest write to the Raft log, or -1 if there was none."""
     writer_id: int = -1
+    """The server that validates and commits all writes, normally the leader."""
     forwards: int = 0
+    """The number of requests that this server has forwarded to the leader and that have no result yet."""
     forward_lag_ms: int = 0
+    """The age of the oldest request that this server has forwarded to the leader and that has no result yet."""
     forwards_waiting: int = 0
+    """The number of requests that other servers have forwarded to this server and that wait to be processed."""
 
     @property
     def voters(self) -> tuple[ServerLine, ...]:

@@ -6,9 +6,9 @@
 The format is detected from the content, because keytool has written PKCS12 into `.jks` files since Java 9. A real JKS
 file is rejected, and the error gives the keytool command that converts the file.
 
-A PKCS12 file may hold both a key with its certificate chain and trusted certificates, and the two kinds of certificate
-are indistinguishable. The loader therefore removes the key's chain and trusts the rest. A certificate that is
-both in the chain and trusted is in the file twice.
+One PKCS12 file may serve as both stores. The certificates of the key's chain must not be trusted merely for being in
+the file, but nothing marks them as untrusted. The loader therefore removes one copy of each certificate of the
+chain, and trusts the rest. A CA that is also meant to be trusted remains, because the file has it twice.
 
 A PEM block of the type `TRUSTED CERTIFICATE` is read as a plain certificate. Its trust settings are ignored, as in
 ZooKeeper.

@@ -59,8 +59,8 @@ class DataSet(ZnodeChange):
 class ZnodeCreated(ZnodeChange):
     """Creates a znode, increments the parent's count of created children and updates the parent's pzxid.
 
-    `reborn` means that one transaction deleted the znode and created it again. The znode's etcd key is then older than
-    the znode, so the key's create_revision is not the czxid.
+    A znode's czxid is normally the create_revision of its etcd key. `reborn` marks the exception: one multi deleted the
+    znode and created it again, so the etcd key was only overwritten and kept its old create_revision.
     """
 
     __slots__ = ("acl", "ctime_ms", "data", "owner", "parent", "reborn")
@@ -121,8 +121,8 @@ class AclSet(ZnodeChange):
 class RecordSet(ZnodeChange):
     """Sets a znode's metadata (ACL, owner, times, zxids) after an etcd client wrote the znode's key directly.
 
-    The change fires no watch. `is_reborn` means that the czxid comes from the key's value, and not as usual from the
-    key's create_revision.
+    The change fires no watch. `is_reborn` means that the znode was deleted and created again while its etcd key
+    remained. The czxid is then stored in the key's value, instead of being the key's create_revision.
     """
 
     __slots__ = ("acl", "aversion", "ctime_ms", "czxid", "is_reborn", "mtime_ms", "mzxid", "owner")
@@ -161,10 +161,11 @@ OF_CZXID: Final = -1
 class CreatedCountSet(ZnodeChange):
     """Sets a znode's pzxid and the number of children ever created under the znode. Fires no watch.
 
-    Both values come from the znode's children key, a separate etcd key that holds the count. `pzxid` is one of:
-    - 0, which means the revision that is being applied;
-    - an older revision that the children key names, after an expired lease deleted a child;
-    - `OF_CZXID`, if the children key was deleted.
+    etcd stores both values in a key of their own, next to the key with the znode's data. This change reflects a write
+    or a delete of that key. `pzxid` is one of:
+    - a positive revision, which becomes the znode's pzxid;
+    - 0, which selects the revision that is being applied;
+    - `OF_CZXID`, which resets the pzxid to the znode's czxid because the key was deleted.
     """
 
     __slots__ = ("count", "pzxid")
@@ -194,9 +195,9 @@ class SessionOpened(Change):
 @final
 @mypyc_attr(acyclic=True)
 class SessionChanged(Change):
-    """Updates a session's timeout, and the name of the client's server (`bridge`), after the client reconnected.
+    """Updates a session after its client reconnected: the timeout, and the server that the client now uses (`bridge`).
 
-    The password changes only if an etcd client wrote the session's key directly.
+    `password` is normally unchanged. It differs only if an etcd client overwrote the session's etcd key.
     """
 
     __slots__ = ("bridge", "password", "session_id", "timeout_ms")

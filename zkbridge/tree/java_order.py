@@ -146,9 +146,11 @@ def concurrent_order(codes: list[int]) -> list[int]:
 def _transferred(bin: list[int], spread: list[int], bit: int, wanted: int) -> list[int]:
     """Returns one of the two bins into which a Java `ConcurrentHashMap` splits `bin` when its table doubles.
 
-    The new bin gets the items whose hash code in `spread`, masked by `bit`, equals `wanted`. Java moves the longest
-    tail of `bin` that belongs to a single new bin as a whole, and then prepends the earlier items one by one.
+    An item is an index into `spread`, the list of hash codes. The item belongs to the returned bin if `spread[item] &
+    bit == wanted`. The items are in the order that Java's resize produces.
     """
+    # Java finds the longest tail of the old bin whose items all go to the same new bin, and moves that tail unchanged.
+    # It then prepends the earlier items one by one, which reverses their order.
     tail = len(bin)
     while tail > 0 and spread[bin[tail - 1]] & bit == spread[bin[-1]] & bit:
         tail -= 1

@@ -1,24 +1,26 @@
 """The tree as it will be once all writes in flight are applied. ZooKeeper calls these the outstanding changes.
 
 A write is validated and turned into a plan (the etcd operations for one ZooKeeper write) before earlier writes have
-committed. Planning changes `PendingZnode`s: mutable copies that shadow the znodes of the committed tree (the replica).
-Each plan lists the copies that it changed. Once a plan is applied, the overlay drops the copies that no later plan
-changed.
+committed. The committed tree (the replica) must not change yet, so a plan changes copies of the znodes
+(`PendingZnode`). Each copy carries the sequence number of the last plan that changed it, and is dropped once that plan
+is applied.
 
-    create /a (plan 1)    pending /a seq 1, / seq 1
-    set /a    (plan 2)    pending /a seq 2, / seq 1
-    1 applied             pending /a seq 2            / is read from the replica again
-    2 applied             nothing pending
+    event                 copies in the overlay
+    create /a (plan 1)    /a (plan 1), / (plan 1)
+    set /a    (plan 2)    /a (plan 2), / (plan 1)
+    plan 1 is applied     /a (plan 2)
+    plan 2 is applied     none
 
-A multi is planned on a nested scratch overlay, which is merged only if all operations succeed.
+A multi is planned on a temporary overlay, which is merged into the main overlay only if all operations succeed.
 
-Some writes, such as setACL, must store the revision of an earlier write, so they wait until the earlier write is
-applied. A stream of writes to the same znode could starve the waiting write, which therefore reserves the znode. New
-creates, deletes and setData requests that affect a reserved znode wait until the writes now in flight have a result.
+Some writes need the revision of an earlier write, so they wait until that write is applied. For example, setACL
+rewrites the znode's etcd key and must store the unchanged mzxid in it. A stream of newer writes to the znode could
+starve the waiting write, which therefore reserves the znode. New creates, deletes and setData requests that affect a
+reserved znode wait until the writes now in flight have a result.
 
 Invariants:
-1. A pending copy is at least as new as the replica's znode, and never outlives the last plan that changed the copy.
-2. `mzxid` and `czxid_override` hold either a known revision or a marker that the revision is not known yet.
+1. A copy is at least as new as the replica's znode, and never outlives the last plan that changed the copy.
+2. A copy's `mzxid` and `czxid_override` hold either a known revision or a marker that the revision is not known yet.
 """
 
 from typing import Final, final
@@ -34,24 +36,13 @@ IN_FLIGHT: Final = -1
 """A placeholder for the revision of a write that the store has not committed yet."""
 
 REBORN_HERE: Final = -2
-"""A value of `PendingZnode.czxid_override`: the current multi has deleted the znode and created it again."""
+"""A placeholder for the czxid of a znode that the multi being validated has deleted and created again."""
 
 
 @final
 @mypyc_attr(acyclic=True)
 class PendingZnode:
-    """A mutable copy of a znode that includes the effect of the writes in flight. `exists` is False after a delete.
-
-    The store has up to two etcd keys for a znode: one for its data and metadata, and one that counts its created
-    children.
-
-    - `created_count` can exceed 2**31 - 1 while writes are in flight; ZooKeeper's pending count wraps around there. The
-      committed count stops at that maximum.
-    - `mzxid` is kept because a setACL must store it.
-    - `czxid_override` is the czxid, or 0 if the czxid equals the create_revision of the data key.
-    - `existed` and `had_children_key` record which of the two keys the store had before the current multi.
-    - `is_data_dirty` and `is_count_dirty` record which of the two keys the current multi must write.
-    """
+    """A mutable copy of a znode that includes the effect of the writes in flight. `exists` is False after a delete."""
 
     __slots__ = (
         "acl",
@@ -92,8 +83,11 @@ class PendingZnode:
     ) -> None:
         self.path: Final = path
         self.exists = exists
+        # A znode has up to two etcd keys: the data key holds its data and metadata, and the children key counts its
+        # created children. These two fields record which of the keys existed before the current multi.
         self.existed = False
         self.had_children_key = False
+        # These two fields record which of the keys the current multi must write.
         self.is_data_dirty = False
         self.is_count_dirty = False
         self.seq = 0
@@ -102,11 +96,15 @@ class PendingZnode:
         self.owner = owner
         self.ctime = ctime
         self.mtime = mtime
+        # A setACL rewrites the data key and must store the unchanged mzxid in it.
         self.mzxid = mzxid
         self.version = version
         self.aversion = aversion
+        # This can exceed 2**31 - 1 while writes are in flight, where ZooKeeper's pending count wraps around. The
+        # committed count stops at that maximum.
         self.created_count = created_count
         self.child_count = child_count
+        # This is the czxid, or 0 if the czxid equals the create_revision of the data key.
         self.czxid_override = czxid_override
 
     def mark_created(self, data: bytes | None, acl: Acl, owner: int, now_ms: int) -> None:
@@ -162,10 +160,8 @@ class OverlayWrite(WriteToken):
 class Overlay:
     """The committed in-memory tree (`replica`) plus the writes in flight. New writes are validated against it.
 
-    - A multi is validated on a temporary overlay of its own. `under` is then the server's main overlay, and otherwise
-      None.
-    - With `records_reads`, the overlay records every path that it looks up in `replica`, even for rejected requests.
-    - `reserved` maps each path on which new writes must wait to the sequence number of the write that they wait for.
+    A multi is validated on a temporary overlay, so that a failed multi is easy to discard. Only such an overlay has
+    `under`, the server's main overlay, from which it copies the znodes.
     """
 
     __slots__ = (
@@ -183,12 +179,14 @@ class Overlay:
     def __init__(self, replica: Replica, under: "Overlay | None" = None, records_reads: bool = False) -> None:
         self.replica: Final = replica
         self._under: Final = under
+        # If set, `_reads` collects every path that is looked up in the replica, even for rejected requests.
         self._records_reads: Final = records_reads
         self._reads: dict[str, None] = {}
         self._pending: dict[str, PendingZnode] = {}
         self._ephemerals: dict[int, dict[str, None]] = {}
         self._sessions: dict[int, PendingSession] = {}
         self._newest_seq = 0
+        # New writes to each of these paths wait for the write with the given sequence number.
         self.reserved: Final[dict[str, int]] = {} if under is None else under.reserved
 
     # Reading
@@ -196,8 +194,8 @@ class Overlay:
     def get(self, path: str) -> PendingZnode | None:
         """Returns the znode as it will be after the writes in flight, or None for an unknown path.
 
-        A znode that a write in flight deletes is returned with `exists` False. The caller must validate its whole
-        request before it changes the result and calls `put_znode`, so that a rejected request leaves no trace.
+        A znode that a write in flight deletes is returned with `exists` False. The returned object may be shared with
+        earlier writes, so the caller may modify it only after its own request has passed all checks.
         """
         pending = self._pending.get(path)
         if pending is not None:
@@ -326,7 +324,10 @@ class Overlay:
         paths[znode.path] = None
 
     def forget_ephemeral(self, znode: PendingZnode) -> None:
-        """Undoes `put_ephemeral`, because the create was applied or a znode with another owner now has the path."""
+        """Removes a znode from the list of ephemerals whose create is in flight.
+
+        Called when the create has been applied, or when a later write has created the path again with another owner.
+        """
         paths = self._ephemerals.get(znode.owner)
         if paths is not None:
             paths.pop(znode.path, None)
@@ -380,7 +381,8 @@ class Overlay:
     def record(self, plan: OverlayWrite) -> None:
         """Marks the znodes and the session that a write changed with the write's sequence number.
 
-        `settle` uses the number to detect a later change. Call this method before validating the next write.
+        When the write is applied, the number shows whether a later write has changed the same znode again. Call this
+        method before validating the next write.
         """
         seq = self._newest_seq = plan.seq
         for znode in plan.changed_znodes:

@@ -128,7 +128,10 @@ class Quotas:
     def __init__(self) -> None:
         self.limited: Final[set[str]] = set()
         self._lengths: Final[set[int]] = set()
-        """The string lengths of all paths that have or had a quota. Ancestors of other lengths need no lookup."""
+        """The string lengths of all paths that have or had a quota.
+
+        This speeds up the search for the quota above a znode, which skips every ancestor path of another length.
+        """
         self.exceeded: Final[dict[str, int]] = {}
         """The number of rejected writes per top-level znode (mntr's quota_exceeded_error_per_namespace)."""
         self._warnings: dict[tuple[str, str], QuotaWarning] = {}
@@ -228,9 +231,11 @@ def _limit_of(figures: dict[str, int], soft: str, hard: str) -> tuple[int, bool]
 def namespace_figures(znodes: dict[str, Znode]) -> dict[str, tuple[int, int, int, int]]:
     """Returns (count limit, bytes limit, count, bytes) per top-level znode, for mntr's quota_*_per_namespace.
 
-    Each number is the sum over all quotas below that znode. A quota contributes its hard limit, else its soft limit,
-    else -1. Source: ZooKeeper QuotaMetricsUtils. Unlike that class, this function reads only znodes without children
-    and skips unparsable data.
+    Each number is the sum over all quotas below that znode. The limit of one quota is its hard limit if set, else its
+    soft limit, else -1.
+
+    Source: ZooKeeper QuotaMetricsUtils. Unlike ZooKeeper, this function skips a `zookeeper_limits` or `zookeeper_stats`
+    znode that has children or unparsable data.
     """
     found: dict[str, tuple[int, int, int, int]] = {}
     paths = [QUOTA_PATH]

@@ -42,11 +42,12 @@ from zkbridge.tree.znode import CONTAINER_OWNER, INT32_MAX, Znode, is_session_ow
 _CONFIG_ENTRIES: Final = [AclEntry(READ, "world", "anyone")]
 CONFIG_ACL: Final = tuple(_CONFIG_ENTRIES)
 CONFIG_AVERSION: Final = -1
-"""The ACL version of `/zookeeper/config` on a fresh server, where it is the only znode with a read-only ACL."""
+"""The initial ACL version (aversion) of `/zookeeper/config`, the only built-in znode with a read-only ACL."""
 CONFIG_VERSION: Final = -1
-"""The data version that `/zookeeper/config` has while it holds the ensemble's member list.
+"""The data version of `/zookeeper/config` while that znode holds the ensemble's member list.
 
-A client's setData can produce this version only by integer overflow.
+The value distinguishes the member list from data that a client wrote, because setData reaches the version -1 only by
+integer overflow.
 """
 
 CHILD_LISTS_MAX: Final = 10_000
@@ -136,7 +137,10 @@ class Replica:
         config.aversion = CONFIG_AVERSION
 
     def show_config(self, text: bytes, version: int, now_ms: int) -> None:
-        """Puts the ensemble's initial member list into /zookeeper/config, in memory only. `version` is the mzxid."""
+        """Puts the ensemble's initial member list into /zookeeper/config, without writing it to the store.
+
+        `version` is the version of the ensemble's configuration, and becomes the znode's mzxid.
+        """
         config = self.znodes[CONFIG_PATH]
         self.set_data(CONFIG_PATH, config, text)
         config.version = CONFIG_VERSION

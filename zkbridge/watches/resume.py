@@ -38,11 +38,14 @@ def resume_watches(
     persistent_paths: PathVector = (),
     recursive_paths: PathVector = (),
 ) -> int:
-    """Implements setWatches: sends an event for each znode that changed after `relative_zxid`, and watches the rest.
+    """Implements setWatches, with which a reconnected client restores its watches.
 
-    Paths are handled in list order, and ACLs are not checked. Returns OK, or stops with MARSHALLING_ERROR at a null
-    list or at a null data, exist or child path. As in ZooKeeper, the watches that were set before the error stay.
-    Raises ProtocolError if the connection exceeds its limit on watches.
+    `relative_zxid` is the last zxid that the client saw. If a znode has changed since then, its one-shot watch fires at
+    once. All other watches are registered again. Paths are handled in list order, and ACLs are not checked.
+
+    Returns OK, or stops with MARSHALLING_ERROR at a null list or at a null path of a one-shot watch. As in ZooKeeper,
+    the watches that were set before the error stay. Raises ProtocolError if the connection exceeds its limit on
+    watches.
     """
     if data_paths is None:
         return MARSHALLING_ERROR

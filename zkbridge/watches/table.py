@@ -133,11 +133,18 @@ class WatchTable:
         self._persistent: Final[dict[str, _Watchers]] = {}
         self._recursive: Final[dict[str, _Watchers]] = {}
         self._recursive_lengths: Final[set[int]] = set()
-        """The string lengths of all paths that have or had a recursive watch. Other ancestors need no lookup."""
+        """The string lengths of all paths that have or had a recursive watch.
+
+        This speeds up the search for recursive watches above a znode, which skips every ancestor path of another
+        length.
+        """
         self._watched: Final[dict[Watcher, _Watched]] = {}
         self._dropped: Final[deque[tuple[Watcher, _Watched]]] = deque()
         self._deleted_acls: Final[dict[str, Acl]] = {}
-        """The last ACL of each znode that the current revision deletes. `_acl_of` fills the map on first use."""
+        """The last ACL of each znode that the current revision deletes. It decides who may receive that znode's events.
+
+        The map is filled only when an event needs it.
+        """
         # The number of watchers per event, for mntr. Events without watchers are not counted.
         self.created: Final = Summary()
         self.deleted: Final = Summary()
@@ -261,8 +268,9 @@ class WatchTable:
     def _acl_of(self, path: str, changes: Sequence[Change], replica: Replica) -> Acl:
         """Returns the ACL that decides which watchers may receive a data or children event for `path`.
 
-        This is the znode's ACL after all `changes`, or its last ACL if one of them deleted the znode. ZooKeeper differs
-        if a multi sets the ACL after the operation that caused the event: it uses the earlier ACL.
+        This is the znode's ACL after all `changes`, or its last ACL if one of the changes deleted the znode. ZooKeeper
+        uses the ACL at the time of the operation that caused the event. The two differ only if a later operation of the
+        same multi changes the ACL.
         """
         znode = replica.znodes.get(path)
         if znode is not None:

@@ -37,12 +37,19 @@ _SWITCHES: Final = {
     "ZOO_TLS_QUORUM_ENABLE": (True, "sslQuorum", "true"),
     "ZOO_ENABLE_ADMIN_SERVER": (False, "admin.enableServer", "false"),
 }
-"""The on/off variables of Bitnami's image: (the state that restricts access, equivalent zoo.cfg key, its value).
+"""The boolean environment variables of Bitnami's ZooKeeper image that can restrict access.
 
-With ZOO_ENABLE_AUTH, Bitnami's image gives the root znode an ACL for the SASL users, which locks out anonymous clients.
+Each maps to (the boolean that restricts access, the equivalent zoo.cfg key, the value of that key). For example,
+ZOO_ENABLE_ADMIN_SERVER=no is equivalent to admin.enableServer=false.
+
+ZOO_ENABLE_AUTH counts as requiring SASL, because Bitnami's image then gives the root znode an ACL that admits only the
+SASL users.
 """
 _KEY_PREFIXES: Final = ("ZOOKEEPER_", "ZOO_CFG_")
-"""In Confluent's and Bitnami's images, a variable named with one of these prefixes plus a zoo.cfg key sets the key."""
+"""The prefixes of the environment variables that set any zoo.cfg key in Confluent's and Bitnami's images.
+
+The rest of the variable's name is the key.
+"""
 _QUORUM_KEYS: Final = "clientAuth crl ocsp enabledProtocols protocol ciphersuites context.supplier.class"
 _BY_FOLDED: Final = {
     fold(name): name

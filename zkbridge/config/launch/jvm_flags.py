@@ -45,7 +45,10 @@ VARIABLES: Final = (
 )
 """All environment variables that may hold JVM flags. A variable later in this list overrides an earlier one."""
 _SCRIPT_VARIABLES: Final = ("JAVA_OPTS", "ZOOKEEPER_SERVER_OPTS", "ZOOMAIN")
-"""The variables that reach ZooKeeper's or Kafka's JVM only if a launch script sets them, and not when inherited."""
+"""Variables with JVM flags that ZooKeeper and Kafka use only if a launch script assigns them.
+
+A value from the process's environment does not reach their JVM.
+"""
 _MAIN_CLASS: Final = re.compile(r"org\.apache\.zookeeper\.server\.[\w.]+")
 _ADDRESS_KEYS: Final = ("clientPortAddress", "admin.serverAddress")
 _SERVER_PROPERTY: Final = re.compile(r"zookeeper\.(?!ssl\.)[\w.]+")
@@ -94,20 +97,21 @@ def with_jvm_flags(zoo_cfg: ZooCfg | None, config_path: str | None, environment:
 
 
 def _is_for_server(text: str, entries: Sequence[Entry]) -> bool:
-    """Returns True if the JVM flags in `text` or `entries` include an access restriction for a ZooKeeper server.
+    """Returns True if some JVM flags restrict access to a ZooKeeper server, which shows that they are meant for one.
 
-    Properties that clients also read do not count.
+    `text` is the value of an environment variable, and `entries` are the flags that were parsed from that value. The
+    `zookeeper.ssl.` properties do not count, because ZooKeeper's clients read them too.
     """
     names = _SERVER_PROPERTY.findall(" ".join((text, *(entry.written for entry in entries))))
     return bool(restrictions_in(" ".join(names)))
 
 
 def _tolerated(entry: Entry) -> Entry | None:
-    """Keeps a JVM flag that may be meant for another Java program from preventing startup.
+    """Filters a JVM flag that may be meant for another Java program, so that the flag cannot prevent startup.
 
-    A flag with the prefix `zookeeper.` is returned unchanged. For a flag without the prefix:
-    - if ZooKeeper requires the prefix, the result is None and the caller drops the flag;
-    - if the value is invalid, the flag is marked as ignored.
+    - A flag with the prefix `zookeeper.` is meant for ZooKeeper, and is returned unchanged.
+    - For a flag that lacks this prefix although ZooKeeper requires it, None is returned.
+    - A flag that needs no prefix, such as -Djute.maxbuffer, is marked as ignored if its value is invalid.
     """
     if entry.key is None or entry.written.startswith(PREFIX):
         return entry
@@ -118,9 +122,11 @@ def _tolerated(entry: Entry) -> Entry | None:
 
 
 def _foreign_jaas_fault(path: str) -> str:
-    """Returns why a JAAS file that may belong to another Java program is ignored, or "" if the file is used.
+    """Returns the reason to ignore a JAAS file, or "" if the server should use the file.
 
-    A file is ignored if it is unreadable, or if it is malformed and does not mention ZooKeeper's server section.
+    The path comes from JVM flags that may be meant for another Java program, whose broken file must not prevent
+    startup. So an unreadable file is ignored. A malformed file is ignored too, unless it mentions ZooKeeper's section
+    `Server`.
     """
     try:
         text = read_text(path)

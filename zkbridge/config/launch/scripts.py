@@ -61,7 +61,8 @@ class Script:
     owner: int
     """The uid of a non-root user who can change the script, or 0 if only root can.
 
-    The owners of the file, of its symbolic link and of its directory are checked in this order.
+    Such a user owns the file, the symbolic link to the file, or the directory. The first of these owners that is not
+    root is taken.
     """
 
     def code(self) -> list[tuple[int, str]]:

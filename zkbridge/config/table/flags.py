@@ -54,10 +54,10 @@ FLAG_BY_KEY: Final = {flag.key: flag for flag in FLAGS}
 FLAG_BY_ZOO_KEY: Final = {flag.zoo_key: flag for flag in FLAGS if flag.zoo_key}
 FLAG_MASKER: Final = Masker({flag.name: flag.is_secret for flag in FLAGS})
 _NOT_FLAGS: Final = ("TEST_", "BUILD_", "IMAGE", "PORT", "SERVICE_")
-"""Marks the `ZKBRIDGE_` environment variables that are not settings and must cause no "unknown variable" warning.
+"""Name prefixes, after `ZKBRIDGE_`, of environment variables that cause no "unknown variable" warning.
 
-Each item is the start of the name after `ZKBRIDGE_`. The tests, the build and the compose files use such variables, and
-Kubernetes sets some for a Service named `zkbridge`.
+These variables, such as ZKBRIDGE_TEST_SCALE, are not server settings. The tests, the build and the compose files use
+them, and Kubernetes sets some for a Service named `zkbridge`.
 """
 
 

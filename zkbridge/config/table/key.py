@@ -38,10 +38,7 @@ class Kind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ZooKey:
-    """The declaration of a zoo.cfg key that this server recognizes.
-
-    The boolean attributes mean the same as those of the class `Setting`, which documents them.
-    """
+    """The declaration of a zoo.cfg key that this server recognizes: its syntax, and how the server treats it."""
 
     name: str
     """The key without the prefix `zookeeper.`. A trailing `.N` or `.*` matches any suffix."""
@@ -51,7 +48,8 @@ class ZooKey:
     kind: Kind = Kind.TEXT
     choices: tuple[str, ...] = ()
     unless: tuple[str, ...] = ()
-    """The values of an unsupported key that cause no warning or error, as the server already behaves that way."""
+    """Harmless values of an unsupported key: they request what the server does anyway, so they cause no warning."""
+    # These five fields are documented at the fields of the same names in `Setting`.
     is_secret: bool = False
     is_lenient: bool = False
     restricts: bool = False

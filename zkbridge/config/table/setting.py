@@ -26,9 +26,9 @@ class Setting(Generic[_Value]):
     kind: Kind = Kind.TEXT
     """The syntax of the key's value."""
     file_default: _Value | None = None
-    """The default that applies if the server is started with a zoo.cfg, which is ZooKeeper's default.
+    """ZooKeeper's default for this setting. It replaces `default` when the server is started with a zoo.cfg.
 
-    None means that `default` applies with a zoo.cfg too.
+    None means that `default` applies with or without a zoo.cfg.
     """
     default_text: str = ""
     """A description of the default for `--help` and the docs, for a default whose value is not self-explanatory."""

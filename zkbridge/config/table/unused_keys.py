@@ -1,9 +1,10 @@
 """Lists the zoo.cfg keys that this server does not implement. Each is logged, causes a warning or prevents startup.
 
-A key prevents startup only if an operator could rely on the protection that the key promises. A line that a released
-version of zkbridge accepted stays accepted, even if ZooKeeper rejects the line. CHANGELOG.md lists the exceptions.
+A key prevents startup only if it requests a protection that an operator could wrongly believe to be in force. For
+compatibility, a zoo.cfg line that an earlier release of zkbridge accepted stays accepted, even if ZooKeeper rejects the
+line. CHANGELOG.md lists the exceptions.
 
-The sources are the ZooKeeper documents and classes that the module `settings` cites.
+The keys are taken from ZooKeeper's administrator's guide and from the ZooKeeper classes that read them.
 """
 
 from collections.abc import Iterator
