@@ -1,13 +1,15 @@
-"""Assigns a member id to a joining member. A member that has run before and lost its data gets a new id.
+"""Assigns a member id to a joining member.
+
+A member that has run before and lost its data gets a new id. The cluster replaces the old id in three steps:
 
     remove the old id -> add a member with the same URLs and role -> publish the member's name
 
 Invariants:
-1. A joining member gets an id only if it answers at that id's peer URL. This shows that the old process is gone, and a
-   server of another cluster that asks by mistake gets no id.
+1. Before an id is assigned, the cluster calls the peer URL stored for that id, and the requesting process must answer.
+   This proves that no old process still runs there. It also keeps out a misconfigured server of another cluster.
 2. The id of a member that has run before is never assigned again, because that member's votes and log are lost.
-3. Each step is skipped if the stored members show it as done, so any member can finish a replacement that another
-   member has begun.
+3. A step that has already taken effect is skipped, so any member can finish a replacement that another member has
+   begun.
 """
 
 import asyncio

@@ -1,7 +1,8 @@
 """Single-decree Paxos, by which members without data agree on the member list of a new cluster.
 
-Nothing is kept on disk, so after a member restarts, a second list may be chosen. That loses no data: the two resulting
-clusters refuse each other's connections, and only one of them can have a majority. Source: Lamport, Paxos Made Simple.
+Unlike in standard Paxos, votes are not kept on disk. If a member restarts and forgets its vote, two different lists may
+be chosen. That loses no data: the two resulting clusters refuse each other's connections, and only one of them can have
+a majority. Source: Lamport, Paxos Made Simple.
 """
 
 from collections.abc import Awaitable, Callable, Sequence

@@ -68,7 +68,7 @@ def initial_cluster(members: Sequence[tuple[str, str]], size: int) -> str:
 
 
 def is_full(members: Sequence[tuple[str, str]], own_key: str, size: int) -> bool:
-    """Returns whether `size` other members registered before this one."""
+    """Returns whether the cluster is complete without this member, because `size` other members registered first."""
     return own_key not in [key for key, _ in members[:size]] and len(members) >= size
 
 
@@ -114,7 +114,10 @@ class _Registration:
             raise DiscoveryRefused(f"the files of --discovery-cert, -key and -cacert can't be used: {error}") from error
 
     async def join(self, own_line: str) -> str:
-        """Registers `own_line`, waits for the other members and returns the value for --initial-cluster."""
+        """Registers this member's `name=URL` line, and waits until all members have registered.
+
+        Returns the value for --initial-cluster.
+        """
         await self._retry("cluster status check", self._check)
         await self._retry("register member itself", lambda client: self._register(client, own_line))
         while True:

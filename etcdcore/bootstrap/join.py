@@ -1,12 +1,14 @@
 """Brings a member without data into a cluster, given the configured list of all members (the roster).
 
-Meanwhile the member listens on its peer port, but takes no part in Raft.
+The member asks its peers whether the cluster is running, and then acts as follows:
 
-    situation                               the member
-    no cluster is running                   forms a cluster with a majority of members that also have no data
-    the member is listed and never ran      takes the listed id
-    the member is listed and ran before     asks the cluster to replace the listed id
-    the cluster does not list the member    waits until an operator adds it
+- No cluster is running: the member forms one, together with a majority of members that also have no data.
+- The running cluster has an id for this member that was never used: the member takes that id.
+- The running cluster has an id for this member that was used before: the member has lost its data, so it asks the
+  cluster for a new id.
+- The running cluster does not know this member: the member waits until an operator adds it.
+
+Meanwhile the member listens on its peer port, but takes no part in Raft.
 
 Invariants:
 1. A member never forms a cluster without a majority, nor after it has seen the cluster running.
@@ -181,7 +183,10 @@ class _JoiningMember:
         return None
 
     async def _ask_id(self, url: str, cluster: JoinedCluster) -> int:
-        """Returns this member's id, from the cluster's member list or by asking the peer at `url`. Raises Refused."""
+        """Returns the id under which this member can join the running `cluster`. Raises Refused.
+
+        If the cluster has no unused id for this member, the peer at `url` is asked to assign one.
+        """
         name = self._roster.own_name
         by_url = [one for one in cluster.members if set(one.peer_urls) == set(self._roster.urls_of(name))]
         listed = next(iter([one for one in cluster.members if one.name == name] + by_url), None)

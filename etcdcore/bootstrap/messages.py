@@ -45,9 +45,9 @@ async def ask(dialer: Dialer, url: str, path: str, question: Fields, timeout_s: 
 
 
 async def answer(request: HttpRequest, decide: Callable[[Fields], Awaitable[Fields]]) -> HttpResponse:
-    """Serves one HTTP request by passing its JSON body to `decide`.
+    """Serves one HTTP request by passing its JSON body to the handler `decide`.
 
-    The response is the JSON object that `decide` returns, or else the text of the Refused that `decide` raises.
+    The handler's result is sent back as JSON. If the handler raises Refused, the response carries the error's text.
     """
     body = bytearray()
     async for piece in request.body:
@@ -70,6 +70,9 @@ def decode_initial_member(fields: Fields) -> InitialMember:
 
 
 def decode_known_member(fields: Fields) -> KnownMember:
-    """Decodes a `KnownMember`, without client URLs, from parsed JSON. Bad input raises an error in MALFORMED."""
+    """Decodes a `KnownMember` from parsed JSON, and leaves its client URLs empty.
+
+    Bad input raises one of the exceptions in MALFORMED.
+    """
     initial = decode_initial_member(fields)
     return KnownMember(int(fields["member_id"]), initial.name, initial.peer_urls, (), initial.is_learner)

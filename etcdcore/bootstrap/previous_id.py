@@ -1,7 +1,8 @@
 """Records in a file the id, URLs and role that a member had before it lost its data.
 
-Between the removal of the old id and the addition of the new one, the cluster does not list the member at all. The file
-lets the member continue after a crash at that point. A member that an operator has removed has no such file.
+The cluster replaces such a member in two steps: it removes the old id, and then adds a new id. If the member crashes
+between the steps, it finds on restart that the cluster does not know it. The file then shows that the member was being
+replaced and may ask for a new id. A member that an operator has removed has no such file, so it stays out.
 """
 
 import json

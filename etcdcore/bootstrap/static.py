@@ -44,9 +44,10 @@ def has_log(config: ServerConfig) -> bool:
 
 
 def member_settings(of_flags: MemberConfig, settings: MemberConfig) -> MemberConfig:
-    """Returns `settings` with the name, peer URLs, Raft timing and bootstrap fields copied from `of_flags`.
+    """Merges two member configurations.
 
-    This serves programs that take the cluster's setup from etcd's flags, but configure the store themselves.
+    The name, peer URLs, Raft timing and bootstrap fields come from `of_flags`, and all other fields from `settings`.
+    This is for programs that take the cluster's setup from etcd's flags, but configure the store themselves.
     """
     return replace(
         settings,
@@ -70,9 +71,10 @@ async def own_settings(config: ServerConfig) -> MemberConfig:
 
 
 async def begin(config: ServerConfig) -> MemberConfig:
-    """Returns the settings for a member's first start. Raises ConfigError.
+    """Returns the settings for a member's first start, after querying its peers. Raises ConfigError.
 
-    The peers are queried first: for the ids of an existing cluster, or to check that a new member's id is unused.
+    With `--initial-cluster-state=existing`, the peers supply the cluster id and this member's id. With `new`, the query
+    checks that this member's id has not been used before.
     """
     initial_members = parse_initial_cluster(config.initial_cluster)
     own = check_initial_members(config, initial_members)
@@ -95,9 +97,10 @@ async def begin(config: ServerConfig) -> MemberConfig:
 def _join(
     config: ServerConfig, initial_members: Sequence[InitialMember], own: InitialMember, known: Sequence[JoinedCluster]
 ) -> JoinedCluster:
-    """Returns the existing cluster to join, with this member's id filled in. Raises ConfigError.
+    """Returns the running cluster that this member is to join, including this member's id. Raises ConfigError.
 
-    `known` holds the peers' reports. The first report whose peer URLs match --initial-cluster is used.
+    `known` holds the cluster as each peer has reported it. The first report whose members have the same peer URLs as in
+    --initial-cluster is used.
     """
     if not known:
         raise ConfigError(

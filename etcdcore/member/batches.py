@@ -15,7 +15,10 @@ from etcdcore.types import MemberId
 
 @final
 class BatchNumbering:
-    """Numbers the batches of one process. `nonce` distinguishes the process from earlier starts of the member."""
+    """Numbers the command batches of one process.
+
+    `nonce` differs for each start of the member, so that a batch is never mistaken for one from before a restart.
+    """
 
     __slots__ = ("_member_id", "_nonce", "_number")
 

@@ -23,10 +23,10 @@ class MonotonicClock(Clock):
 class Interval:
     """A timer that is due once per period.
 
-    Periods that are missed while the process is blocked count as one. A blocked process receives no messages from
-    peers, so several Raft ticks in a row would depose a healthy leader.
+    If the process is blocked for several periods, the timer is due only once afterwards. Catching up would fire many
+    Raft ticks before any heartbeat is read, and so start a needless election.
 
-    Example, period 0.1 s: due at 0.05 no, 0.10 yes, 0.19 no, 0.20 yes, 0.95 (after a pause) yes, 1.04 no, 1.05 yes.
+    Example, period 0.1 s: the timer is due at 0.1 and 0.2. After a pause until 0.95, it is due at 0.95 and at 1.05.
     """
 
     __slots__ = ("_next_s", "_period_s")

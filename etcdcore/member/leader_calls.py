@@ -156,10 +156,10 @@ class LeaderCalls:
         self._tick = 0
         self._asked: Final[dict[int, _Call]] = {}
         self._early: list[Message] = []
-        """Received calls and responses that wait until this member's applied index has reached their sender's."""
+        """Received calls and responses that are deferred until this member has applied as much as their sender."""
         self._changes: Final[asyncio.Queue[Message]] = asyncio.Queue(CHANGES_WAITING_MAX)
         self._making: Final[set[int]] = set()
-        """The numbers of the membership calls that are queued or in progress."""
+        """The call numbers of the followers' membership changes that are queued or in progress, to ignore repeats."""
 
     # --- calling ---
 
@@ -238,10 +238,11 @@ class LeaderCalls:
     # --- answering ---
 
     def is_sure_of(self, lease_id: int) -> bool:
-        """Returns whether this member may answer a request about the lease from its local state.
+        """Returns whether this member may answer a request about the lease at once, from its local state.
 
-        That requires a leader that knows the lease and has no reason to doubt its leadership. Otherwise the caller must
-        send the request through `ask`.
+        A leader that is the only voter always may. Any other leader must know the lease, and its process must not have
+        been paused recently, since another leader may have been elected during the pause. If the result is False, the
+        caller must send the request to the leader with `ask`.
         """
         driver = self._driver
         if driver.raft.lone_read_index() != NO_INDEX:

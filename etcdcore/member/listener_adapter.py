@@ -1,4 +1,7 @@
-"""Adapts a `RevisionListener` whose `revision_applied` has no parameter named `note`."""
+"""Supports listeners that override `RevisionListener.revision_applied` with a deprecated signature.
+
+Such an override omits or renames the last parameter, `note`, which carries the metadata of a transaction.
+"""
 
 import inspect
 from collections.abc import Callable

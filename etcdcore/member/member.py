@@ -302,7 +302,10 @@ class Member(TaskOwner):
         await self._shutdown.hand_over()
 
     def time_out_reads(self) -> None:
-        """Transfers leadership to the most up-to-date follower, if this member leads. This member keeps running."""
+        """Fails the pending linearizable reads and the unanswered requests to the leader with RequestTimedOut.
+
+        Used during shutdown.
+        """
         self._driver.drop_reads(RequestTimedOut())
         self.leader_calls.drop_all(RequestTimedOut())
 
@@ -405,10 +408,10 @@ class Member(TaskOwner):
         return self._raft.leader_id != NO_MEMBER
 
     def expiry_delay_ms(self) -> int:
-        """Returns how far the clock by which leases expire lags behind real time.
+        """Returns the milliseconds to subtract from the current time when checking whether a lease has expired.
 
-        The result is 0, except during a grace period after a log entry took so long to apply that renewals were
-        delayed. A program that expires its own sessions should subtract the result from its clock.
+        The result is normally 0. It is positive for a while after a slow log entry has kept the members from reading
+        lease renewals. A program that expires its own sessions should subtract it in the same way.
         """
         return self._driver.grace.expiry_delay_ms(self._driver.now_ms())
 
@@ -523,7 +526,7 @@ class Member(TaskOwner):
         self._submissions.submit(command, proposal, leader_only)
 
     def set_reluctant(self, is_reluctant: bool) -> None:
-        """Sets whether this member avoids becoming the leader. See `RawNode.set_reluctant`."""
+        """Sets whether this member avoids becoming the leader. It still votes, but campaigns later than the others."""
         self._raft.set_reluctant(is_reluctant)
 
     def send_peer_data(self, member_id: MemberId, data: bytes) -> bool:
@@ -610,7 +613,10 @@ class Member(TaskOwner):
         del listeners[subscribed.index(listener)]
 
     def subscribe_order(self, listener: OrderListener) -> None:
-        """Adds a listener that is called, while this member leads, for each command that is not `leader_only`."""
+        """Adds a listener that learns, while this member leads, the order in which commands enter the log.
+
+        Commands submitted with `leader_only=True` are not reported.
+        """
         self._submissions.subscribe(listener)
 
     def written_intervals(self, command: Command) -> list[tuple[bytes, bytes]]:

@@ -220,10 +220,10 @@ class PeriodicTasks:
         return True
 
     async def _hash_before(self, revision: int, compacted_before: int) -> None:
-        """Hashes the history for the compaction at `revision`, before any record is removed.
+        """Computes etcd's compaction hash for the compaction at `revision`, before any record is removed.
 
-        The hash is computed even if a later compaction has superseded this one. A compaction that began before the
-        store was opened gets no hash, because the result would differ from the other members' hashes.
+        Members compare this hash to detect corruption, so it is computed even if a later compaction has already been
+        requested. A compaction that is resumed after a restart gets no hash, because some records may already be gone.
         """
         store = self._state.store
         hashing = HashRun(store, revision, compacted_before)

@@ -31,17 +31,17 @@ class Proposal(ABC):
         return False
 
     def wants_pairs(self) -> bool:
-        """Returns whether the command's result must include the key-value pairs that ranges and `prev_kv` ask for.
+        """Returns whether the submitter needs the key-value pairs that the command's ranges and `prev_kv` options read.
 
-        Those pairs are read while the command is applied, without a break and without a size limit.
+        Reading them can be expensive: it has no size limit, and blocks the event loop while the command is applied.
         """
         return True
 
     def is_brief(self) -> bool:
         """Deprecated: override `knows_changes` instead.
 
-        Returning True makes a successful transaction of plain puts and deletes call `written` instead of `applied`,
-        provided that no listener wants the transaction's key events.
+        If this returns True, a successful transaction of plain puts and deletes is reported through `written`. It is
+        still reported through `applied` if a listener wants the transaction's key events.
         """
         return False
 
@@ -67,19 +67,20 @@ class Proposal(ABC):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class OrderListener(ABC):
-    """Receives, on the leader, the commands of other submitters at the moment when their log order is fixed.
+    """Receives commands on the leader as soon as their order in the log is fixed, before they are committed.
 
-    A program whose `leader_only` commands build on each other learns in this way which commands come between them.
+    This is for a program on the leader that computes each write from its earlier, still uncommitted writes, and submits
+    it with `leader_only=True`. The listener shows that program which other commands come between its writes.
     """
 
     __slots__ = ()
 
     @abstractmethod
     def command_ordered(self, command: "Command") -> None:
-        """Called on the leader for each command that is not `leader_only`, whichever member received the command.
+        """Called on the leader when a command from any member gets its position in the log order.
 
-        The command will be applied after everything submitted on the leader so far, and before everything submitted
-        there later.
+        The command will be applied after all commands submitted on the leader so far, and before all later ones.
+        Commands submitted with `leader_only=True` are not reported.
         """
 
 
@@ -94,10 +95,10 @@ class RevisionListener(ABC):
     __slots__ = ()
 
     def wants_known_changes(self) -> bool:
-        """Returns whether this listener needs key events even for commands whose submitter needs none.
+        """Returns whether this listener needs the key events of every command.
 
-        See `Proposal.knows_changes`. The member asks before each log entry. A listener that returns False still
-        receives the events if another listener wants them.
+        A command's submitter may declare that it needs no events (`Proposal.knows_changes`). The member then skips
+        building them, unless some listener returns True from this method. It is called before each log entry.
         """
         return self.wants_brief()
 

@@ -53,9 +53,10 @@ etcd keeps its log equally long after sending a snapshot.
 RETAINED_BYTES_MAX: Final = 256 << 20
 """The limit on the log that the leader keeps in memory for members that are receiving a snapshot."""
 COPY_GROWTH_BYTES_MAX: Final = RETAINED_BYTES_MAX // 2
-"""The log may grow by this much while a snapshot file is written.
+"""The limit on the growth of the log while the leader writes a snapshot file. Writing speeds up to stay within it.
 
-The other half of RETAINED_BYTES_MAX is left for the time in which the file is sent.
+The leader must keep these new entries for the receiver. They may use only half of RETAINED_BYTES_MAX, because the log
+grows further while the file is sent.
 """
 RETRY_S: Final = 3.0
 """The pause before a failed snapshot transfer is retried, since the receiver's disk may be full.
@@ -74,7 +75,10 @@ class CopySource(SnapshotSource):
     """Reads a snapshot file for one receiving member. Several receivers may share the file."""
 
     def __init__(self, copy: StateCopy, message: Message, broken_s: dict[MemberId, float]) -> None:
-        """Closing this reader before the end of the file records the time in `broken_s`, under the receiver's id."""
+        """`broken_s` maps each member to the time of its last failed transfer, and is used to delay retries.
+
+        This reader updates `broken_s` if it is closed before the end of the file.
+        """
         self._copy: StateCopy | None = copy
         self._message: Final = message
         self._broken_s: Final = broken_s
@@ -107,7 +111,7 @@ class CopySource(SnapshotSource):
 class ReceptionSink(SnapshotSink):
     """Writes the bytes from one connection into the snapshot being received.
 
-    Writing fails once a later connection has taken over the snapshot.
+    If the sender reconnects and resumes the transfer, it gets a new sink, and writes to the old sink fail.
     """
 
     def __init__(self, snapshots: "Snapshots", reception: Reception) -> None:
@@ -160,7 +164,9 @@ class Snapshots(SnapshotPort):
         self._copies: Final[list[StateCopy]] = []
         self._copy_count = 0
         self._is_slot_needed = False
-        """True if a new snapshot file is needed but COPIES_MAX exist. The next file without a reader is then deleted.
+        """True if a new snapshot file is needed, but the limit of COPIES_MAX files is reached.
+
+        An old file is then deleted as soon as no member reads it.
         """
         self._broken_s: Final[dict[MemberId, float]] = {}
         """For each member, the time at which the last snapshot transfer to that member failed or could not start."""

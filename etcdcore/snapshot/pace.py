@@ -1,17 +1,20 @@
-"""Sets the rate at which a leader copies its state for a snapshot.
+"""Sets the rate at which a leader writes its state to a snapshot file.
 
-A slow copy hardly affects the leader's clients. But the receiver also needs every entry written meanwhile, and the
-leader keeps only a bounded log. So the copy advances with time, and also with each byte by which the log grows.
+Writing slowly hardly affects the leader's clients. But the receiver also needs every log entry appended meanwhile, and
+the leader keeps only a bounded log. So the snapshot is written at a base rate, and faster when the log grows.
 
-Invariant: once the log has grown by `growth_bytes_max`, the schedule calls for the whole state to be copied, however
-little time has passed.
+Invariant: by the time the log has grown by `growth_bytes_max`, the whole snapshot is due, however little time has
+passed.
 """
 
 from collections.abc import Callable
 from typing import Final, final
 
 COPY_S: Final = 10.0
-"""The target time for writing a snapshot while clients write nothing. BYTES_PER_S_MIN and _MAX take precedence."""
+"""The target time for writing a snapshot while clients write nothing.
+
+The resulting rate is clamped between BYTES_PER_S_MIN and BYTES_PER_S_MAX.
+"""
 BYTES_PER_S_MIN: Final = 4 << 20
 """The lowest rate at which a snapshot is written.
 

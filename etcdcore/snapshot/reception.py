@@ -45,9 +45,9 @@ class Reception:
         reserve_bytes: int,
         previous: "Reception | None" = None,
     ) -> None:
-        """`previous` is an earlier incoming snapshot, which is abandoned before the first write.
+        """`previous` is an earlier snapshot that this member was receiving, if any.
 
-        Only one new storage engine can be built at a time.
+        It is abandoned before this snapshot's first write, because only one new storage engine can be built at a time.
         """
         self.snapshot: Final = snapshot
         self.offset = 0
@@ -109,7 +109,7 @@ class Reception:
         self.check()
 
     def _guard(self, work: Callable[[bytes], None], data: bytes) -> None:
-        """Runs `work` in the worker thread, and records a failure for the next `check`."""
+        """Calls `work(data)` in the worker thread. A storage or stream error marks the reception as failed."""
         try:
             work(data)
         except (EngineError, OSError, StreamDamaged) as error:

@@ -32,8 +32,8 @@ PAGE_BYTES_MAX: Final = 256 * 1024
 SLICE_S_MAX: Final = 0.01
 """After copying records for this long, the snapshot task yields to the event loop, even if it is behind schedule.
 
-Other long work shares one time budget (`etcdcore.slicing`). A snapshot has its own, because the log could outgrow its
-limit while the snapshot queued behind clients' requests.
+This limit is separate from the time budget that other long tasks share (`etcdcore.slicing`). If the snapshot had to
+queue behind clients' requests, the log could outgrow its limit before the snapshot is complete.
 """
 PAUSE_S: Final = 0.004
 """The pause between two steps of copying records, while the snapshot is on schedule."""

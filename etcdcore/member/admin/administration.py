@@ -104,7 +104,10 @@ class Administration:
         self._alarm_raised: Waiter | None = None
         """Awaits the outcome of the last NOSPACE alarm that this member has submitted."""
         self._grown_count = 0
-        """The number of puts and lease grants up to the storage engine's last commit."""
+        """The store's total of puts and lease grants, as of the storage engine's last commit.
+
+        The quota is checked after a commit only if this total has changed.
+        """
         self.is_learner = False
         """Whether this member is a learner. The value is cached because every client call checks it."""
         self.note_change()
@@ -185,8 +188,9 @@ class Administration:
             self._raise_alarm()
 
     async def settle_alarm(self) -> None:
-        """Waits until a submitted NOSPACE alarm is applied, so that a client whose write was refused can list the
-        alarm.
+        """Waits until the NOSPACE alarm that this member has submitted, if any, is applied.
+
+        A client whose write is then refused for lack of space finds the alarm when it lists the alarms.
         """
         raised = self._alarm_raised
         if raised is not None:
@@ -369,8 +373,8 @@ class Administration:
     async def hash_kv(self, revision: int) -> KvHash:
         """Returns etcd's HashKV of the history up to `revision`, where 0 means the current revision.
 
-        Raises an error for a compacted or future revision. If a compaction was made at exactly `revision`, the result
-        is that compaction's hash, which is computed now if necessary.
+        Raises an error for a compacted or future revision. As an exception, the revision of a compaction is accepted:
+        the result is the hash of the history just before that compaction removed any records.
         """
         state = self._state
         while (kept := state.hashes.find(revision)) is None:
@@ -384,10 +388,10 @@ class Administration:
         return kept
 
     def _step_hash(self, run: HashRun, store: Store, revision: int, before: int | None) -> bool:
-        """Hashes the next HASH_STEP records. Returns False if hashing must start over.
+        """Adds the next HASH_STEP records to a HashKV computation. Returns False if the computation must start over.
 
-        That is necessary if a snapshot has replaced the store, or if a compaction at `revision` has begun or has been
-        hashed in the meantime.
+        It must start over if a snapshot has replaced the store. It also must if, since the computation began, a
+        compaction at `revision` has started or has computed its own hash.
         """
         if self._state.store is not store or self._compacted_before(revision) != before:
             return False
@@ -397,9 +401,10 @@ class Administration:
         return True
 
     def _compacted_before(self, revision: int) -> int | None:
-        """Returns the revision up to which the store was compacted before the compaction at `revision` began.
+        """Returns the revision of the compaction that preceded the running compaction at `revision`.
 
-        Returns None unless a compaction at `revision` is running and has not been hashed yet.
+        The running compaction's hash covers the history between these two revisions. Returns None if no compaction at
+        `revision` is waiting to be hashed.
         """
         compaction = self._state.store.compaction
         if compaction is None or not self._config.hash_compactions or not revision:

@@ -1,18 +1,18 @@
 """Makes each membership change exactly once, and answers the client on the member that received the request.
 
-A follower numbers the change and sends it to the leader in a MSG_CALL. The follower repeats that message until it
+A follower gives the change a unique number and sends it to the leader. The follower repeats that message until it
 applies the change's log entry, and then answers its client. So neither a lost message nor a leader change leaves the
 client without an answer.
 
 Invariants:
-1. Every member remembers the numbers of the changes in its log. A leader never proposes such a change again.
+1. Every member remembers the numbers of the changes in its log, so a leader never proposes the same change twice.
 2. A leader proposes a change only after it has applied the entries of all earlier leaders.
 3. The changes requested on one member are serialized.
-4. A removed member might never receive the entry that removes it, because replication to that member stops. So its
-   request also succeeds when a peer refuses its connection as coming from a removed member.
-5. A snapshot does not contain the change numbers of invariant 1. A change that is part of a snapshot may therefore be
-   validated again, and be refused because it has already taken effect. So after a snapshot, a refusal is reported as a
-   timeout.
+4. A member that asks for its own removal might never receive that log entry, because replication to it stops. So the
+   request also succeeds when a peer reports that the member has been removed.
+5. If a snapshot arrives while a change is pending, a refusal of the change is reported as a timeout (outcome unknown).
+   Snapshots do not contain the numbers of changes. So a repeated request may have been refused only because the first
+   attempt had already succeeded.
 """
 
 import asyncio
@@ -90,7 +90,7 @@ class MembershipChanges(MembershipHandler):
         self._snapshot_count = 0
         self._is_removed = False
         self._leaving: asyncio.Timeout | None = None
-        """The timeout of a pending request to remove this member itself, if the request was made on this member."""
+        """The timeout of the pending request, if a client has asked this member to remove itself. Otherwise None."""
         self.changing: Final = asyncio.Lock()
 
     async def make(self, change: MemberChange) -> None:
@@ -121,7 +121,11 @@ class MembershipChanges(MembershipHandler):
             self._leaving = None
 
     def note_snapshot(self) -> None:
-        """Records that a snapshot is being installed, so this member may skip the log entry of a pending change."""
+        """Records that a snapshot is being installed.
+
+        The snapshot may already include a pending membership change. This member then never sees that change's log
+        entry.
+        """
         self._snapshot_count += 1
 
     def note_removal(self) -> None:
@@ -131,7 +135,7 @@ class MembershipChanges(MembershipHandler):
             self._leaving.reschedule(0)
 
     async def wait_removal_answered(self) -> None:
-        """Waits until a pending request to remove this member has returned to its caller.
+        """Waits until the request in which a client asked this member to remove itself, if any, has completed.
 
         Call this after `note_removal`. The wait takes a few event-loop iterations.
         """

@@ -1,9 +1,10 @@
-"""Decides whether to delay a batch by one event-loop iteration, so that more requests can join it.
+"""Decides whether to delay a batch of requests by one event-loop iteration, so that more requests can join it.
 
-Clients that were answered together send their next requests over several iterations. Without a delay, the first of them
-would get a sync or a round trip of their own, and all others would wait for it.
+When many clients are answered at once, their next requests arrive spread over several iterations. Without a delay, the
+first few requests would take a disk sync or a round trip of their own, and all the others would wait behind them.
 
-    last batch 20 | iteration 1: 3 requests, wait | iteration 2: 11, wait | iteration 3: 20, send
+Example: the previous batch had 20 requests. The new batch is held when it has 3 requests and again when it has 11. It
+is sent in the third iteration, when it has 20.
 """
 
 from typing import Final, final

@@ -26,7 +26,8 @@ from etcdcore.raft.raw_node import RawNode
 APPLY_SLICE_S: Final = 0.02
 """After applying entries for this long, the member yields to the event loop. An entry is never split.
 
-Other long work shares one time budget (`etcdcore.slicing`). Applying has its own, because every write waits for it.
+This limit is separate from the time budget that other long tasks share (`etcdcore.slicing`). Every write waits for its
+entry to be applied, so applying must not queue behind those tasks.
 """
 
 
@@ -82,19 +83,19 @@ class CommittedEntries:
         self._clock: Final = clock
         self._host: Final = host
         self._grace: Final = grace
-        """Postpones elections and lease expiry after applying has blocked this member for long."""
+        """Postpones elections and lease expiry after a slow log entry has blocked this member's event loop."""
         self._entries: Final[deque[Entry]] = deque()
         self._decoder: Final = BatchDecoder()
         self._is_apply_scheduled = False
 
     def apply_soon(self) -> None:
-        """Schedules `Driver.run_apply`, unless it is already scheduled."""
+        """Schedules the applying of committed entries for the next event-loop iteration, unless already scheduled."""
         if not self._is_apply_scheduled:
             self._is_apply_scheduled = True
             self._host.want_apply()
 
     def begin_apply(self) -> None:
-        """Records that the scheduled `Driver.run_apply` has begun, so that `apply_soon` may schedule the next call."""
+        """Clears the flag that marks applying as scheduled, so that `apply_soon` can schedule it again."""
         self._is_apply_scheduled = False
 
     def add(self, entries: Sequence[Entry]) -> None:

@@ -45,11 +45,11 @@ from etcdcore.raft.storage import MemoryStorage
 from etcdcore.types import MemberId, Term
 
 GROUP_COMMANDS_MANY: Final = 128
-"""If this many commands are waiting when a log write ends, the next write starts at once and overlaps with applying.
+"""The number of waiting commands at which a new log write starts as soon as the previous write ends.
 
-A smaller number of commands is held until the written entries are applied, because the clients that get their results
-will send more. The log's thread gets the GIL only between steps of the event loop, so waking that thread for a few
-commands costs more than it saves.
+With fewer commands, the member first applies the entries just written. The clients that get their results then send
+more commands, which join the same write. This pays off because the log's thread must compete with the event loop for
+the GIL, so waking that thread for a few commands is expensive.
 """
 
 
@@ -197,10 +197,10 @@ class Driver:
         self.state.tokens.advance(self.now_ms())
 
     def _blocking_token(self) -> int:
-        """Returns a value that stays the same while this leader's disk makes no progress.
+        """Returns a number that identifies what the leader's disk is waiting for, in order to detect a stalled disk.
 
-        The value is the sequence number of the oldest unfinished log write, else DISK_FULL if the disk is full, else 0.
-        On a follower it is always 0.
+        If a log write is unfinished, the result is the sequence number of the oldest such write. Otherwise it is
+        DISK_FULL on a full disk, and 0 on a healthy one. On a follower the result is always 0.
         """
         if not self.raft.is_leader:
             return 0
@@ -332,7 +332,7 @@ class Driver:
     # --- Ready ---
 
     def process_ready(self) -> None:
-        """Processes every pending Ready, and applies committed entries until none is left or the time is up."""
+        """Processes every pending Ready, and applies committed entries for up to APPLY_SLICE_S."""
         raft = self.raft
         while True:
             while self._held is None and raft.has_ready():

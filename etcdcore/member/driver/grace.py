@@ -1,18 +1,20 @@
 """Postpones elections and expiries for a grace period after a log entry took long to apply.
 
-A log entry is applied in one uninterrupted step, and some entries take seconds: the deletion of 500,000 keys, for
-example. Every member pauses for such an entry, each at its own time, and meanwhile reads neither heartbeats nor lease
-renewals.
+A log entry is applied without interruption, and some entries take seconds: the deletion of 500,000 keys, for example.
+Every member pauses for such an entry, each at its own time, and meanwhile reads neither heartbeats nor lease renewals.
 
-    the step              the wait                                   the margin
-    this member applies   until every connected member has applied   for renewals and reconnects to arrive
+The grace period has three phases:
 
-During the grace period, Raft counts connected members as active, and the transport keeps silent connections open. The
-clock by which leases and sessions expire stands still at the start of the step.
+- This member applies the slow entry.
+- It waits until every connected member has applied the entry too.
+- It allows some more time for lease renewals and reconnects to arrive.
+
+During the grace period, Raft counts connected members as active, and the transport keeps silent connections open.
+Leases and sessions are checked for expiry against the time at which the grace period began.
 
 Invariants:
 1. A grace period only delays elections and expiries. No read or write relies on it.
-2. Each step has its own grace period of a bounded number of ticks, so a series of steps cannot stop expiry.
+2. Each slow entry has its own grace period of bounded length, so a series of slow entries cannot stop expiry forever.
 """
 
 from collections import deque
@@ -40,10 +42,10 @@ MARGIN_ELECTIONS_MAX: Final = 4
 
 @final
 class _LongStep:
-    """One occasion on which applying entries, up to `index`, blocked this member for long.
+    """The grace period that follows one slow run of applying log entries, which ended at the log index `index`.
 
-    Elections and expiries are postponed for up to `wait_ticks`, until the other members have applied `index`. They are
-    then postponed for `margin_ticks` more, so that lease renewals can arrive.
+    Elections and expiries are postponed until the other members have also applied `index`, but for `wait_ticks` at
+    most. They are then postponed for `margin_ticks` more, so that lease renewals can arrive.
     """
 
     __slots__ = ("began_ms", "index", "margin_ticks", "wait_ticks")
@@ -83,16 +85,18 @@ class Grace:
         return len(self._steps) > 0
 
     def expiry_delay_ms(self, now_ms: int) -> int:
-        """Returns how far the clock by which leases and sessions expire lags behind `now_ms`.
+        """Returns the milliseconds to subtract from `now_ms` when checking whether a lease or session has expired.
 
-        That clock stands still while members apply a slow log entry. At other times the result is 0.
+        The result is normally 0. While members apply a slow log entry and cannot read renewals, it is the time since
+        this member began to apply that entry.
         """
         return now_ms - self._steps[0].began_ms if self._steps else 0
 
     def begin(self, began_s: float, ended_s: float) -> None:
-        """Starts postponing elections and expiries, because applying entries has just taken `long_step_s` or more.
+        """Starts postponing elections and expiries, because applying entries has blocked this member for too long.
 
-        Call this before processing any lease renewal that arrived in that time.
+        The member was blocked from `began_s` to `ended_s`. Call this before processing the lease renewals that arrived
+        meanwhile.
         """
         config = self._config
         step_ticks = int((ended_s - began_s) * 1000) // config.tick_ms + 1

@@ -66,10 +66,10 @@ class InFlight:
             self._waiting.appendleft(self._sent.pop())
 
     def begin_term(self) -> list[Batch]:
-        """Queues the batches to be sent again, to the new term's leader.
+        """Queues all unapplied batches to be sent to the new term's leader, and returns the batches that must fail.
 
-        That is safe because no batch that was sent to an earlier leader can still be applied. Batches submitted as
-        `leader_only` are valid for one term only, so they are removed and returned instead.
+        The returned batches were submitted as `leader_only`, which makes them valid for one term only. Resending the
+        others cannot duplicate them: once a new term's entry is applied, no earlier term's entry can follow.
         """
         self.resend_from(0)
         self.position = 0
@@ -86,7 +86,7 @@ class InFlight:
         return own
 
     def head(self) -> Batch | None:
-        """Returns the oldest batch, or None. That batch may get applied even while it is queued to be sent again."""
+        """Returns the oldest batch that is not applied yet, whether it was sent or waits to be sent, or None."""
         if self._sent:
             return self._sent[0]
         return self._waiting[0] if self._waiting else None

@@ -97,8 +97,9 @@ class LogWrites:
         self._disk.release_before(LogIndex(meta.index + 1))
 
     def durable(self, token: int) -> None:
-        """Reports the log writes up to sequence number `token` to Raft as persisted, and sends the messages held for
-        them.
+        """Handles the completion of all log writes up to the sequence number `token`.
+
+        Reports their entries to Raft as persisted, and sends the messages that were waiting for these writes.
         """
         in_flight = self._in_flight
         while in_flight and in_flight[0].token <= token:

@@ -37,9 +37,10 @@ class Membership:
         self._waiting[self._raft.propose_conf_change(change)] = proposal
 
     def apply(self, entry: Entry) -> None:
-        """Applies a committed configuration change. A change that is invalid for the stored members is skipped.
+        """Applies a committed configuration change.
 
-        Every member makes the same decision.
+        An invalid change, such as the removal of an unknown member, is skipped. The check depends only on replicated
+        state, so all members skip the same changes.
         """
         change = decode_conf_change(entry.data)
         error = self._state.apply_change(change)

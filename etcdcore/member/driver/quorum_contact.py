@@ -1,8 +1,10 @@
-"""Distinguishes a network partition from an election: only in an election does a member still reach a majority.
+"""Tracks whether this member still reaches a majority, to distinguish a network partition from an election.
 
-Followers send each other nothing while they have a leader. So a member that receives no heartbeats probes all voters,
-and the voters answer without touching their disks. Silence is counted in ticks, and a pause of this process counts as
-one tick.
+In both cases the leader's heartbeats stop. Followers do not normally send each other messages, so a member that misses
+heartbeats probes all voters. If a majority answers, the member is not partitioned. Voters answer without using their
+disks.
+
+Time is counted in Raft ticks. A pause of this process counts as one tick, so it is not mistaken for a partition.
 """
 
 from typing import Final, final
@@ -61,13 +63,14 @@ class MajorityContact:
     def relies_on_survivors(self) -> bool:
         """Returns whether some voter is disconnected while the connected ones still form a majority.
 
-        That indicates a dead process. A network partition at first closes no connection, and later closes all of them.
+        That suggests a crashed peer rather than a network partition. A crash closes the connections to one peer,
+        whereas a partition that isolates this member makes all of its connections time out.
         """
         voters = self._membership.conf_state.voters
         return len(voters) // 2 < self._connected_count(voters) < len(voters)
 
     def is_majority_connected(self) -> bool:
-        """Returns whether this member and the connected voters form a quorum. A dead process disconnects at once."""
+        """Returns whether this member and the voters to which it has an open connection form a quorum."""
         conf_state = self._membership.conf_state
         for voters in (conf_state.voters, conf_state.voters_outgoing):
             if voters and self._connected_count(voters) <= len(voters) // 2:

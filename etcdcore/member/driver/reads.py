@@ -1,14 +1,14 @@
-"""Read barriers: waits until the member has applied everything committed so far, as a linearizable read requires.
+"""Makes each linearizable read wait until the member has applied everything committed so far (a read barrier).
 
-Barriers that arrive at about the same time (`batch_delay`) share one ReadIndex request, called a round.
+Reads that arrive at about the same time share one ReadIndex request, called a round.
 
-    `unsent` -> `propose` -> in a round -> `take_states` -> waiting for the read index to be applied -> `answer`
+    read arrives -> ReadIndex request -> the leader's read index -> log applied up to that index -> read is answered
 
-The response to a round can be lost, so the request is repeated periodically and after a leader change. A later read
-index is always safe, so a response serves every barrier that arrived before its round began. A barrier fails only by
-timeout or when the member stops.
+A response can be lost, so the request is repeated periodically and after a leader change. A later read index is always
+safe, so a response serves every read that arrived before its request was sent. A read fails only by timeout or when the
+member stops.
 
-Invariant: each barrier is answered exactly once.
+Invariant: each read is answered exactly once.
 """
 
 from collections import deque

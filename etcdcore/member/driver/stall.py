@@ -3,7 +3,7 @@
 from typing import Final, final
 
 DISK_FULL: Final = -1
-"""Passed to `StallWatch.has_stalled` instead of a log write's sequence number, if the disk is full and idle."""
+"""A placeholder for a log write's sequence number. It means that the disk is full and no write is in progress."""
 
 
 @final
@@ -23,7 +23,8 @@ class StallWatch:
     def has_stalled(self, token: int) -> bool:
         """Advances by one tick. Returns True each time the disk has made no progress for another election timeout.
 
-        `token` is the sequence number of the oldest unfinished log write, DISK_FULL, or 0 if the disk is idle.
+        `token` is the sequence number of the oldest unfinished log write, so an unchanged value means no progress. If
+        no write is in progress, pass DISK_FULL for a full disk and 0 otherwise.
         """
         if token != self._token:
             self._token, self._ticks = token, 0

@@ -51,16 +51,18 @@ QUIET_TICKS: Final = 3
 A commit normally takes less time.
 """
 STREAMS_MAX: Final = 4096
-"""The limit on the follower processes for which a leader counts forwarded batches, in one term.
+"""The limit on the follower processes that can forward batches to one leader in one term.
 
-The leader keeps the count of a dead process too, so that it never accepts a late message twice. Beyond the limit, a
-restarted member can forward nothing until the next term.
+To detect duplicates, the leader counts the batches of each process. It keeps that count even after the follower
+restarts, because a late message of the old process may still arrive. Once the limit is reached, a restarted follower
+can forward nothing until the next term.
 """
 
 SNAPSHOT_BITS: Final = 20
-"""The number of low bits, in the nonce sent with forwarded batches, that count the sender's installed snapshots.
+"""The width of the snapshot counter in the 64-bit id that a follower sends with its forwarded batches.
 
-The higher bits identify the sending process.
+The high bits of the id identify the follower's process. The low bits count the snapshots that the process has
+installed, because the follower numbers its batches from 0 again after each snapshot.
 """
 
 _UNLIMITED_BYTES: Final = 1 << 60
@@ -71,8 +73,8 @@ _NONCE: Final = Struct(">Q")
 class _Stream:
     """The leader's record of the numbered batches that one follower has forwarded in this term.
 
-    `appended_count` of the batches are in the leader's log. `reported_count` is the count that the leader last sent to
-    the follower because a batch was missing.
+    `appended_count` is the number of these batches in the leader's log. When a batch is missing, the leader sends that
+    number to the follower. `reported_count` remembers the number sent, so that each gap is reported only once.
     """
 
     __slots__ = ("appended_count", "nonce", "reported_count")
@@ -150,7 +152,7 @@ class Submissions:
         self._delay: Final = BatchDelay()
         self._quiet_ticks = 0
         self._credit_bytes = _UNLIMITED_BYTES
-        """The bytes of batches that may still be sent to the leader. See `set_credit`."""
+        """The bytes of commands that may still be sent to the leader before writes are throttled to save disk space."""
         # The leader's side: the latest stream of each process.
         self._streams: Final[dict[tuple[MemberId, int], _Stream]] = {}
         self._streams_term = Term(0)
@@ -181,7 +183,10 @@ class Submissions:
             self._notify_ordered(command)
 
     def subscribe(self, listener: OrderListener) -> None:
-        """Adds a listener that is called, while this member leads, for each command that is not `leader_only`."""
+        """Adds a listener that learns, while this member leads, the order in which commands enter the log.
+
+        Commands submitted with `leader_only=True` are not reported.
+        """
         self._order_listeners.append(listener)
 
     def _notify_ordered(self, command: Command) -> None:
@@ -239,7 +244,7 @@ class Submissions:
         return True
 
     def begin_flush(self) -> None:
-        """Records that the scheduled `Driver.run_flush` has begun, so that `flush_soon` may schedule the next call."""
+        """Clears the flag that marks a flush of the queued commands as scheduled, so that another can be scheduled."""
         self._is_flush_due = False
 
     def is_delaying(self) -> bool:
@@ -414,9 +419,10 @@ class Submissions:
             self._notify_ordered(command)
 
     def _stream_of(self, message: Message) -> _Stream | None:
-        """Returns the leader's record of the sequence of batches to which a forwarded message belongs.
+        """Returns the leader's record of the batches that the sender of `message` has forwarded so far.
 
-        Returns None if the follower has since started a new sequence, or if STREAMS_MAX is reached.
+        Returns None if the message must be ignored. That happens if the sender has restarted its batch numbering since
+        it sent the message, or if the leader already tracks STREAMS_MAX other senders.
         """
         nonce = int(_NONCE.unpack(message.context)[0])
         process = (message.sender, nonce >> SNAPSHOT_BITS)
@@ -430,7 +436,10 @@ class Submissions:
     # --- applied entries ---
 
     def find(self, data: bytes) -> Batch | None:
-        """Returns this member's oldest unapplied batch if a log entry's `data` is that batch's encoding, else None."""
+        """Returns the batch that a log entry's `data` encodes, if this member submitted it. Otherwise returns None.
+
+        Only the oldest unapplied batch is compared, because batches are applied in order.
+        """
         head = self.in_flight.head()
         return head if head is not None and data == head.data else None
 

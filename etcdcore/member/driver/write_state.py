@@ -10,11 +10,15 @@ from etcdcore.member.proposals import RevisionListener
 
 @final
 class WriteState:
-    """Combines the conditions that stop writes: shutdown, a full disk, a missing leader and an alarm.
+    """Tracks the four conditions that stop writes, and reports them to the listeners.
 
-    `refusal` is the error for new commands: ServerStopped after shutdown, NoSpace on a full disk, otherwise None.
-    Without a leader, commands are accepted and wait. An alarm does not set `refusal`, because commands that free space
-    must pass; a user's write is refused later, when it is applied. Listeners are notified of all four conditions.
+    - After shutdown, new commands are refused with ServerStopped.
+    - On a full disk, new commands are refused with NoSpace.
+    - Without a leader, commands are accepted and wait.
+    - During an etcd alarm, commands are accepted, because those that free space must still pass. A user's write fails
+      later, when it is applied.
+
+    `refusal` is the error with which new commands are refused, or None.
     """
 
     __slots__ = (

@@ -73,9 +73,11 @@ class LoadedState:
 class AppliedState:
     """Raft's state machine, to which committed entries are applied.
 
-    `is_full`: the storage engine's last commit failed for lack of disk space, so the latest changes exist only in
-    memory.
-    `is_paused`: the engine is being defragmented. Nothing is applied or committed meanwhile, but reads continue.
+    `is_full` is True if the storage engine's last commit failed for lack of disk space. The latest changes then exist
+    only in memory.
+
+    `is_paused` is True while the engine is being defragmented. Nothing is applied or committed meanwhile, but reads
+    continue.
     """
 
     __slots__ = (

@@ -47,9 +47,10 @@ class Checkpoints:
 
     @property
     def credit_bytes(self) -> int:
-        """The bytes of commands that may be logged between two calls of `is_due`, or 0 for no limit.
+        """The bytes of commands that may be written to the log between two checks for a due checkpoint, or 0 for no
+        limit.
 
-        There is a limit only if the disk is too small for the configured amount of log between two checkpoints.
+        Writes are throttled in this way only if the disk is so small that the log could fill it before being truncated.
         """
         return self._log_bytes_max if self._log_bytes_max < self._config.checkpoint_bytes else 0
 
@@ -136,9 +137,10 @@ class Checkpoints:
             await asyncio.sleep(REWRITE_PAUSE_S)
 
     def _resume(self, done: asyncio.Future[bool]) -> None:
-        """Lets log entries be applied again after a defragmentation.
+        """Lets log entries be applied again after a defragmentation has ended.
 
-        If the caller was cancelled, an error of the defragmentation is discarded, since the old file is intact.
+        If the defragmentation failed after its caller was cancelled, the error is ignored. That is safe, because the
+        old storage file is intact.
         """
         if not done.cancelled():
             done.exception()

@@ -1,11 +1,12 @@
 """Limits the share of the event loop's time that a compaction uses. The caller passes in all clock readings.
 
-A compaction's work is unbounded, because one revision may have deleted thousands of keys. On a busy loop a compaction
-starts with a tenth of the time, and its share grows. Throttling ends after a minute, on an idle loop, or when an
-operator waits for the compaction. A step then ends only by its record count, and is followed by the minimum pause.
+A compaction can take very long, because one revision may have deleted thousands of keys. So it runs in steps, with
+pauses between them. On a busy event loop it gets a tenth of the time at first, and that share grows over a minute until
+the compaction is no longer throttled. It is also not throttled while the loop is idle or an operator waits for it. An
+unthrottled step processes a fixed number of records and is followed by the minimum pause.
 
-Example, minimum pause 2 ms, on a busy loop: at first steps of 1 ms and pauses of 9 ms; after half a minute (a share of
-0.55) steps of 2.4 ms and pauses of 2 ms.
+Example, on a busy loop with a minimum pause of 2 ms: at first, steps take 1 ms and pauses 9 ms. After half a minute the
+share is 0.55, so steps take 2.4 ms and pauses 2 ms.
 
 Invariant: no pause is shorter than the minimum.
 """
@@ -50,7 +51,7 @@ class CompactionPace:
     def is_step_over(self, now_s: float) -> bool:
         """Returns whether the current compaction step must end, to keep the compaction within its share of the time.
 
-        The calculation assumes that the minimum pause follows the step.
+        For example, with a share of one half, a step may last as long as the minimum pause that follows it.
         """
         stepped_s = now_s - self._stepped_s
         return stepped_s >= STEP_S and stepped_s * (1 - self._share) >= self._pause_s_min * self._share

@@ -182,8 +182,8 @@ def _open_locked(
 def _settle_successor(engine: Engine, marker: SnapshotMeta | None) -> Engine:
     """Finishes or undoes a snapshot installation that a crash interrupted, and returns the storage engine to use.
 
-    The received snapshot replaces `engine` if it is the one that `marker` records. Otherwise Raft never accepted the
-    snapshot, and its files are deleted.
+    `marker` is the newest snapshot position that this member has recorded durably. A received snapshot with that index
+    replaces `engine`. Any other received snapshot was never accepted by Raft, and its files are deleted.
     """
     successor = engine.open_successor()
     if successor is not None:
