@@ -26,9 +26,10 @@ from etcdcore.storage.space import RESERVE_BYTES_MAX
 
 PAGE_RECORDS: Final = 128
 PAUSE_S_MIN: Final = 0.0005
-"""The shortest pause of the export thread after a batch of records. Usually the pause lasts as long as the batch took.
+"""The shortest pause of the export thread after a batch of records.
 
-So the event loop waits for one batch at most, and holds the GIL at least half of the time.
+Usually the thread pauses for as long as the batch took, which leaves the GIL to the event loop at least half of the
+time. The event loop never waits for more than one batch.
 """
 _SPACE_CHECK_PAGES: Final = 64
 
@@ -56,9 +57,10 @@ class Export:
         output: BinaryIO,
         reserve_bytes: int = RESERVE_BYTES_MAX,
     ) -> None:
-        """`view` is the read-only snapshot of the storage engine to export, and `output` is a new, empty file.
+        """Prepares the export of `view`, a read-only snapshot of the storage engine, into the new, empty file `output`.
 
-        The export fails rather than leave less than `reserve_bytes` free on the file system of `output`.
+        `index` and `term` identify the last Raft entry applied to `view`. The export fails if the free disk space drops
+        below `reserve_bytes`.
         """
         self._view: Final = view
         self._index: Final = index

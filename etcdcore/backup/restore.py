@@ -45,7 +45,10 @@ COMMIT_BYTES: Final = 64 << 20
 REVISION_MAX: Final = (1 << 63) - 1
 _FIRST_INDEX: Final = LogIndex(1)
 _FIRST_TERM: Final = Term(1)
-"""The Raft term of a restored member. The log starts as if one entry, at this term, had added the member."""
+"""The Raft term at which a restored member starts.
+
+The restored log is empty and starts after a snapshot with index 1 and this term.
+"""
 _REBUILT_TABLES: Final = frozenset((META, MEMBERS, MEMBERS_REMOVED))
 
 
@@ -129,7 +132,10 @@ def _id_of(member: ClusterMember) -> int:
 
 
 def _claim(data_dir: Path) -> bool:
-    """Creates the directory and returns True, or returns False if it exists and is empty. Raises SnapshotRefused."""
+    """Makes sure that `data_dir` is an empty directory. Returns True if the directory had to be created.
+
+    Raises SnapshotRefused if the directory is not empty or cannot be created.
+    """
     try:
         if data_dir.exists():
             if any(data_dir.iterdir()):

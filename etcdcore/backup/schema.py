@@ -25,9 +25,9 @@ STORAGE_VERSION: Final = b"3.6.0"
 """The storage version that is written into exported snapshots, so that etcd 3.6 accepts the files."""
 
 KEPT_META: Final = (SCHEDULED, FINISHED)
-"""The keys of the `meta` bucket that an export or a restore copies unchanged: the compaction revisions.
+"""The keys of etcd's `meta` bucket that hold the compaction revisions.
 
-All other keys of that bucket are generated.
+An export or a restore copies these keys unchanged, and generates the rest of the bucket.
 """
 
 TABLES_BY_NAME: Final = tuple(sorted((name, number) for number, name in enumerate(TABLE_NAMES)))

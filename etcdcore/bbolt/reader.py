@@ -32,7 +32,10 @@ from etcdcore.bbolt.layout import (
 )
 
 PAGE_SPAN_BYTES_MAX: Final = 1 << 28
-"""The largest leaf, including overflow pages, that is read. A leaf may hold several values of up to 1.5 MiB each."""
+"""The size limit for reading one leaf page together with its overflow pages.
+
+The limit is high because a leaf may hold several values of up to 1.5 MiB each.
+"""
 DEPTH_MAX: Final = 64
 """The depth limit of a tree. Each branch has at least two children, so a deeper tree would not fit on any disk."""
 BUCKET_DEPTH_MAX: Final = 64
@@ -295,7 +298,10 @@ def _check_table(data: bytes, page: int, count: int) -> None:
 
 
 def _branch_children(data: bytes, page: int, low: bytes, high: bytes) -> list[tuple[bytes, int, bytes]]:
-    """Returns (first key, page, upper bound) for each child of a branch page, in reverse order."""
+    """Returns (first key, page number, upper bound of the keys) for each child of a branch page, last child first.
+
+    Raises BboltCorrupt unless the keys ascend within [low, high). An empty `high` means no upper bound.
+    """
     count = PAGE_HEADER.unpack_from(data)[2]
     _check_table(data, page, count)
     if not count:
@@ -326,7 +332,7 @@ def _branch_children(data: bytes, page: int, low: bytes, high: bytes) -> list[tu
 def _leaf_elements(data: bytes, page: int) -> Iterator[tuple[bytes, bytes, int]]:
     """Yields (key, value, flags) for each element of a leaf page.
 
-    Elements must not overlap, so their total size cannot exceed the page.
+    Overlapping elements raise BboltCorrupt, so a damaged page cannot yield more bytes than it contains.
     """
     if len(data) < PAGE_HEADER.size:
         raise BboltCorrupt("an inline bucket has no page")

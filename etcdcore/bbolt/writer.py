@@ -193,10 +193,10 @@ class _Tree:
 
 @final
 class _Branch:
-    """Distributes the child pages of one B+ tree level over branch pages.
+    """Groups the pages of one B+ tree level under parent (branch) pages.
 
-    The last full branch page is not written at once. If only one more child follows, that child joins this page,
-    because a branch needs at least two children.
+    A branch page needs at least two children. So a full branch page is held back until the next branch page is full
+    too. If the level ends with a single leftover child, that child is added to the page that was held back.
     """
 
     __slots__ = ("_children", "_held", "_used")
@@ -220,9 +220,9 @@ class _Branch:
         return ended
 
     def take_rest(self) -> list[list[_Child]]:
-        """Returns the list of children for each branch page that is not written yet, at the end of the tree level.
+        """Returns the children of each branch page that is still unwritten. Called after the last child was added.
 
-        A single leftover child joins the previous page.
+        A branch page needs two children, so a single leftover child is added to the previous branch page.
         """
         if not self._held:
             return [self._children]

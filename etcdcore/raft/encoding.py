@@ -86,8 +86,10 @@ def encode_snapshot(snapshot: Snapshot) -> bytes:
 
 
 def encode_message(message: Message) -> bytes:
-    """Layout: kind u8 | flags u8 | target, sender, term, log_term, index, commit, reject_hint u64 | context length u32
-    | entry count u32 | context | entries | snapshot (only if its flag is set).
+    """Encodes a Raft message.
+
+    Layout: kind u8 | flags u8 | target, sender, term, log_term, index, commit, reject_hint u64 | context length u32 |
+    entry count u32 | context | entries | snapshot (only if its flag is set).
     """
     head = encode_message_head(message)
     snapshot = b"" if message.snapshot is None else encode_snapshot(message.snapshot)

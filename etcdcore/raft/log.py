@@ -140,8 +140,9 @@ class RaftLog:
     def find_conflict_by_term(self, index: LogIndex, term: Term) -> tuple[LogIndex, Term]:
         """Returns the index and term of the last entry at or before `index` whose term is at most `term`.
 
-        That is the last entry at which the leader's and the follower's logs may agree, so whole conflicting terms are
-        skipped in one round trip. The returned term is 0 if the entry is compacted.
+        After a rejected append, this finds the last entry at which the leader's and the follower's logs may still
+        agree. The leader can then skip a whole term of conflicting entries in one round trip. The returned term is 0 if
+        the entry is compacted.
         """
         at: int = min(index, self.last_index())
         first = self.first_index()

@@ -102,10 +102,10 @@ class Machine(Follower):
             self.election_elapsed = 0
 
     def _defers_campaign(self) -> bool:
-        """Returns whether this member delays its election so that another member can win first.
+        """Returns whether this member postpones starting an election, so that another member can win first.
 
-        Only a member that avoids leadership (`is_reluctant`) does so, until two election timeouts after its leader fell
-        silent.
+        Only a member that prefers not to lead (`is_reluctant`) postpones. It waits until the leader has been silent for
+        two election timeouts.
         """
         is_early = self.election_elapsed < 2 * self.config.election_ticks
         return self.is_reluctant and self.leader_id != NO_MEMBER and is_early
@@ -258,11 +258,14 @@ class Machine(Follower):
             self.read_states.append(ReadState(message.index, message.context))
 
     def _learn_commit(self, message: Message) -> None:
-        """Adopts the commit index carried by a vote rejection, if this log has the same entry at that index.
+        """Advances the commit index to the one in a vote rejection, if this member's log has that committed entry.
 
-        This resolves a deadlock after a leader has removed itself. Voters that have not learned that the removal is
-        committed still need the old leader's vote, and the old leader refuses to vote for their shorter logs. A leader
-        never advances its commit index this way.
+        This prevents a deadlock after a leader has removed itself from the cluster. A candidate that does not know that
+        the removal is committed still needs the old leader's vote. The old leader rejects the candidate if the
+        candidate's log is shorter. From that rejection the candidate learns of the commit, and then no longer needs the
+        vote.
+
+        A leader ignores the commit index in a rejection.
         """
         if (
             message.kind in (MSG_VOTE_RESPONSE, MSG_PRE_VOTE_RESPONSE)
@@ -287,10 +290,12 @@ class Machine(Follower):
         )
 
     def _accept_higher_term(self, message: Message) -> bool:
-        """Handles a message with a higher term, and returns False if the message must be ignored.
+        """Handles a message whose term is higher than this member's. Returns False if the message must be ignored.
 
-        This member becomes a follower in that term, except for a pre-vote request or grant, whose term has not begun. A
-        vote or pre-vote request is ignored while the leader is active, unless it belongs to a leadership transfer.
+        Usually this member becomes a follower in the higher term. There are two exceptions:
+        - A pre-vote request or a granted pre-vote changes nothing, because the term that it names has not begun.
+        - A vote or pre-vote request is ignored while the current leader is active, unless the request is part of a
+          leadership transfer.
         """
         kind = message.kind
         if kind in (MSG_VOTE, MSG_PRE_VOTE):
@@ -350,11 +355,13 @@ class Machine(Follower):
             self.after_persist.append(self._refuse_vote(MSG_VOTE_RESPONSE, message.sender))
 
     def _wins_tie(self, message: Message) -> bool:
-        """Returns whether to reject a pre-vote request because this member campaigns too and has priority.
+        """Breaks the tie when this member and the sender start a pre-vote at once. Returns True to reject the sender.
 
-        This member has priority if its own pre-vote began in the current tick, both logs end at the same entry, and its
-        id is lower. The rival is delayed by one tick at most. In etcd both members would win their pre-votes and then
-        vote for themselves, which costs another election timeout if the third member is down.
+        This member wins if its own pre-vote began in the current tick, both logs end at the same entry, and its id is
+        lower. The sender is delayed by one tick at most.
+
+        Without the tie-break, as in etcd, both members would pass the pre-vote and then vote for themselves. If the
+        third member is down, that split vote costs another election timeout.
         """
         return (
             self.role == ROLE_PRE_CANDIDATE
@@ -421,7 +428,8 @@ class Machine(Follower):
     def _check_nothing_lost(self, acknowledged: LogIndex) -> None:
         """Raises LogLost if this member's log has lost entries that the member had acknowledged to the leader.
 
-        `acknowledged` is a heartbeat's commit index, which never exceeds the index that this member has acknowledged.
+        `acknowledged` is the commit index from a heartbeat. The leader caps that index at the last entry that this
+        member has acknowledged, so an intact log always reaches it.
         """
         if acknowledged > self.log.last_index():
             raise LogLost(
@@ -450,11 +458,11 @@ class Machine(Follower):
         self._maybe_hand_over()
 
     def _maybe_hand_over(self) -> None:
-        """Transfers leadership to the most up-to-date voter if this leader is no longer a voter.
+        """Transfers leadership to the most up-to-date voter if a membership change has removed or demoted this leader.
 
-        Stepping down would not be enough. The other members may not know yet that the leader's removal is committed.
-        They would then still need the old leader's vote, which a candidate with a shorter log cannot get. Raft thesis
-        §4.2.2.
+        Merely stepping down could block the next election. Members that do not know yet that the change is committed
+        still need the old leader's vote. The old leader would refuse that vote to any candidate with a shorter log.
+        Raft thesis §4.2.2.
         """
         config = self.tracker.config
         if config.is_voter(self.member_id) or self.transfer_target != NO_MEMBER:

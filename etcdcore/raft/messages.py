@@ -62,7 +62,10 @@ CHANGE_ADD_LEARNER: Final = 3
 
 # How a ConfChangeV2 passes from the old configuration to the new one.
 TRANSITION_AUTO: Final = 0
-"""Applies a change of one member directly. A larger change uses a joint configuration that is left automatically."""
+"""The default way to apply a membership change: joint consensus is used only if several members change.
+
+The leader then leaves the joint configuration automatically.
+"""
 TRANSITION_JOINT_IMPLICIT: Final = 1
 """Enters a joint configuration, and the leader proposes to leave it as soon as the change is applied."""
 TRANSITION_JOINT_EXPLICIT: Final = 2
@@ -71,11 +74,11 @@ TRANSITION_JOINT_EXPLICIT: Final = 2
 
 @final
 class Entry:
-    """One log entry.
+    """One Raft log entry.
 
-    `payload` is an optional decoded form of `data`, which saves the proposing member from decoding the entry again. It
-    is never encoded or compared. The code that applies the entry may set `payload` to None, because the log may hold
-    the entry for long afterwards.
+    `payload` optionally caches the decoded form of `data`, so that the proposing member need not decode its own entry.
+    The payload is never sent, stored or compared. Once the entry is applied, `payload` may be set to None to free
+    memory.
     """
 
     __slots__ = ("data", "index", "kind", "payload", "term")
@@ -173,7 +176,10 @@ class ConfState:
 
 @final
 class ConfChange:
-    """One step of a ConfChangeV2, for one member. With member id 0 it is a no-op, which replaces an invalid change."""
+    """A change to one member, such as adding or removing it. A ConfChangeV2 holds a list of these changes.
+
+    A change with member id 0 does nothing. It is applied in place of a committed change that turned out to be invalid.
+    """
 
     __slots__ = ("kind", "member_id")
 
@@ -250,9 +256,9 @@ class SnapshotMeta:
 
 @final
 class Snapshot:
-    """A snapshot as Raft sees it.
+    """A Raft snapshot: its log position and configuration (`meta`), and `data`, which Raft does not interpret.
 
-    `data` is opaque to Raft. A member stores only the snapshot's name in `data`, and streams the state separately.
+    etcdcore puts only a name for the snapshot into `data`. The keys and values are streamed to a follower separately.
     """
 
     __slots__ = ("data", "meta")
@@ -273,21 +279,32 @@ class Snapshot:
 
 @final
 class Message:
-    """One message between two members. The meaning of the fields depends on `kind`:
+    """One message between two members. The meaning of the fields depends on `kind`.
 
-    - append: `index` and `log_term` identify the entry before `entries`, and `commit` is the leader's commit index. On
-      an append, `reject` means that no response is needed on success; members of earlier releases respond anyway.
-    - append_response: `index` is the last matching index. With `reject` it is the refused index, and (`reject_hint`,
-      `log_term`) is where to probe next. `reject` together with `force` requests a snapshot.
-    - heartbeat: `commit` is capped at the target's match index, and `index` is the leader's full commit index (0 from
-      earlier releases). `context` identifies the ReadIndex round that the heartbeat confirms.
-    - heartbeat_response: `context` is echoed. `reject` means that the sender prefers not to become the leader.
-    - vote, pre_vote: `index` and `log_term` identify the candidate's last entry, and `force` marks a leadership
-      transfer. In a rejection, `commit` and `log_term` identify the voter's last committed entry.
-    - read_index and its response: `context` identifies the request, and `index` is the read index.
-    - transfer_leader: `index` is the id of the new leader.
-    - forward: `entries` are a follower's command batches for the leader. `context` identifies their sequence, and
-      `index` counts the earlier batches in it. In the response, `index` counts the batches that the leader has.
+    append
+        `index` and `log_term` identify the entry before `entries`. `commit` is the leader's commit index.
+        `reject` is reused to mean "respond only on failure". Members of earlier releases respond anyway.
+    append_response
+        On success, `index` is the last index at which the logs match.
+        With `reject`, `index` is the refused index, and the leader should retry at (`reject_hint`, `log_term`).
+        With both `reject` and `force`, the follower requests a snapshot.
+    heartbeat
+        `commit` is the leader's commit index, capped at the follower's match index.
+        `index` is the commit index without that cap. Earlier releases send 0.
+        `context` identifies the ReadIndex requests that this round of heartbeats confirms.
+    heartbeat_response
+        `context` is echoed. `reject` means that the sender prefers not to become the leader.
+    vote, pre_vote
+        `index` and `log_term` identify the candidate's last entry. `force` marks a leadership transfer.
+        In a rejection, `commit` and `log_term` identify the voter's last committed entry.
+    read_index and its response
+        `context` identifies the request, and `index` is the read index.
+    transfer_leader
+        `index` is the id of the new leader.
+    forward and its response
+        A follower sends its proposals to the leader in `entries`, as part of a numbered sequence.
+        `context` identifies the sequence, and `index` is the count of earlier entries in the sequence.
+        In the response, `index` is the count of entries in the sequence that the leader has received.
     """
 
     __slots__ = (

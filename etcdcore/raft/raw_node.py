@@ -196,9 +196,11 @@ class RawNode:
     def propose(self, data: bytes, payload: object | None = None) -> LogIndex:
         """Appends a command to the leader's log and returns its index. Raises ProposalDropped.
 
-        The command takes effect only if the entry that is eventually committed at that index has the current term. On
-        this member, the committed entry carries `payload`. The payload is lost in the rare case that one later leader
-        overwrites the entry and another restores it.
+        The command may still be lost if the leader changes. It has taken effect if the entry that is committed at the
+        returned index has the term of this call.
+
+        `payload` is the decoded command. It is attached to the entry on this member only, to save decoding. It is
+        missing from the committed entry if the entry was overwritten and later received again from another leader.
         """
         return self._machine.propose(data, payload)
 
@@ -221,7 +223,10 @@ class RawNode:
         self._machine.read_index(context)
 
     def lone_read_index(self) -> LogIndex:
-        """Returns the read index at once if this leader is the only voter, else 0."""
+        """Returns the index for a linearizable read if this member is the leader and the only voter, otherwise 0.
+
+        A single voter needs no ReadIndex round trip to confirm its leadership.
+        """
         return self._machine.lone_read_index()
 
     def transfer_leadership(self, target: MemberId) -> None:
@@ -236,16 +241,16 @@ class RawNode:
     def set_reluctant(self, is_reluctant: bool) -> None:
         """Sets whether this member avoids becoming the leader.
 
-        Such a member still votes. But it starts an election later than the other members, and `successor` on the leader
-        prefers other voters.
+        Such a member still votes, but it starts an election later than the other members. A leader that chooses a
+        target for a leadership transfer also prefers other voters.
         """
         self._machine.is_reluctant = is_reluctant
 
     def successor(self, excluded: Sequence[MemberId] = ()) -> MemberId:
-        """Returns the best target for `transfer_leadership`.
+        """Returns the voter that is the best target for a leadership transfer.
 
-        Voters are ranked by recent activity, then by willingness to lead (see `set_reluctant`), then by log length.
-        Returns NO_MEMBER if this member does not lead or all other voters are excluded.
+        Recently active voters come first. Among those, voters that are willing to lead come first, and then the longest
+        log wins. Returns NO_MEMBER if this member is not the leader, or if all other voters are in `excluded`.
         """
         machine = self._machine
         best = NO_MEMBER

@@ -103,9 +103,10 @@ class ReadRounds:
         self.acks = {self_id: True}
 
     def context(self) -> bytes:
-        """Returns the number of the running heartbeat round, encoded for a heartbeat's `context`, or empty bytes.
+        """Returns the `context` for outgoing heartbeats: the encoded number of the current ReadIndex round.
 
-        Followers echo that context in their responses.
+        Followers echo the context, so the leader knows which round a response confirms. The result is empty if no
+        round is in progress.
         """
         return _ROUND.pack(self._number) if self._running else b""
 
@@ -117,7 +118,7 @@ class ReadRounds:
         return True
 
     def finish(self) -> list[ReadRequest]:
-        """Ends the round of heartbeats, and returns the requests that it has confirmed. Their read index is `index`."""
+        """Ends the current round of heartbeats, and returns the ReadIndex requests that the round has confirmed."""
         running = self._running
         self._running = []
         self.acks = {}

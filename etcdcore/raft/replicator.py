@@ -56,10 +56,10 @@ EMPTY_PROBE: Final = 2
 
 CATCH_UP_APPEND_BYTES: Final = 128 * 1024
 CATCH_UP_APPENDS: Final = 2
-"""The number of extra appends that a lagging member is sent for each of its responses and for each Ready.
+"""Limits how many appends the leader sends in a row to a follower that lacks committed entries.
 
-A member lags if it lacks committed entries. Filling its whole flow-control window at once would delay the leader's
-clients. With more than one extra append the rate still grows, as in TCP's slow start.
+Sending a whole flow-control window at once would delay the leader's clients. Each response from the follower allows
+this many further appends. So with a value above 1 the rate still grows, as in TCP's slow start.
 """
 
 
@@ -419,11 +419,10 @@ class Replicator:
     # --- reads ---
 
     def add_read(self, request: ReadRequest) -> None:
-        """Accepts a ReadIndex request from the leader itself or a follower, and answers once a quorum confirms the
-        leader.
+        """Accepts a ReadIndex request on the leader, and answers it once a quorum has confirmed the leadership.
 
-        A follower's request is itself a confirmation, because it carries the current term and was sent after the read
-        arrived. With three voters, the leader and that follower already form a quorum.
+        A follower that sends a request thereby confirms the leadership itself, because the request carries the current
+        term. With three voters, the leader and that follower are already a quorum, so no heartbeats are needed.
         """
         is_known = self.log.committed >= self.term_start
         if is_known and self.tracker.is_quorum({self.member_id: True, request.member_id: True}):
@@ -433,7 +432,10 @@ class Replicator:
         self._maybe_start_reads()
 
     def lone_read_index(self) -> LogIndex:
-        """Returns the read index at once if this leader is the only voter and so needs no heartbeats, else 0."""
+        """Returns the index for a linearizable read if this member is the leader and the only voter, otherwise 0.
+
+        A single voter needs no heartbeats to confirm its leadership.
+        """
         if self.role != ROLE_LEADER or not self.tracker.is_alone() or self.log.committed < self.term_start:
             return NO_INDEX
         return self.log.committed

@@ -72,10 +72,10 @@ def limit_entries(entries: list[Entry], bytes_max: int) -> list[Entry]:
 
 @final
 class MemoryStorage(Storage):
-    """A log in memory.
+    """A Raft log that is held in memory.
 
-    `conf_state` is a new cluster's configuration at index 0, and must be equal on all initial members. A joining member
-    starts without one and gets it from a snapshot.
+    The members that bootstrap a cluster must all pass the same `conf_state`, the initial membership. A member that
+    joins a running cluster passes None, and learns the membership from the leader's snapshot.
     """
 
     def __init__(self, conf_state: ConfState | None = None) -> None:
@@ -149,9 +149,10 @@ class MemoryStorage(Storage):
         self._entries.extend(entries)
 
     def compaction_index(self, index: LogIndex, entries_max: int, bytes_max: int) -> LogIndex:
-        """Returns the index to pass to `compact` in order to keep only a bounded tail of the entries up to `index`.
+        """Returns how far to compact the log so that a limited number of entries up to `index` remains.
 
-        That tail has at most `entries_max` entries and `bytes_max` bytes.
+        At most `entries_max` of those entries remain, with at most `bytes_max` bytes. The result is meant for
+        `compact`.
         """
         boundary: int = index
         while boundary > max(self._offset, index - entries_max):

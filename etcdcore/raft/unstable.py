@@ -24,9 +24,10 @@ from etcdcore.types import LogIndex, Term
 
 @final
 class _Write:
-    """The disk write of one Ready. `index` and `term` identify its last entry.
+    """A pending disk write of the log entries from one Ready. `index` and `term` identify the last written entry.
 
-    `valid_index` is lower than `index` if a new leader has since replaced some of the written entries.
+    `valid_index` is the last written index that still belongs to the log. It starts at `index`, and drops if a new
+    leader overwrites some of the entries while the write is in flight.
     """
 
     __slots__ = ("index", "is_snapshot", "term", "valid_index")
@@ -116,9 +117,9 @@ class Unstable:
     def persisted(self, index: LogIndex, term: Term) -> bool:
         """Records that the disk write ending at (index, term) is durable, as are all earlier writes.
 
-        Returns whether any entries became stable. If several pending writes end at that position, the oldest is
-        assumed. Assuming a later write could acknowledge entries that may still be lost.
+        The durable entries are removed from the unstable tail. Returns whether there were any.
         """
+        # Several pending writes may end at the same position. Take the oldest: the later ones may not be durable yet.
         position = -1
         for i in range(len(self._writes)):
             if self._writes[i].index == index and self._writes[i].term == term:

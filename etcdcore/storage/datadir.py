@@ -23,7 +23,8 @@ FORMAT: Final = b"etcdcore data directory, format 1\n"
 RESTORING_NAME: Final = "restoring"
 """The subdirectory of the data directory in which a snapshot restore builds the new `member` directory.
 
-A server refuses to start if it finds an unfinished restore, because the server's store would be empty.
+If a restore was interrupted, the server finds this subdirectory and refuses to start. Otherwise the server would start
+with an empty store.
 """
 _LOCK_NAME: Final = "lock"
 _NAMES_SHOWN_MAX: Final = 5

@@ -79,9 +79,10 @@ class FileOps(ABC):
 
     @abstractmethod
     def drop_cache(self, descriptor: int) -> None:
-        """Flushes the file and evicts it from the page cache, so that later writes start from what is on the disk.
+        """Flushes the file and evicts it from the page cache, so that the kernel's view of the file matches the disk.
 
-        A page whose write-back failed may be unreadable afterwards, until the whole page is written again.
+        If the kernel earlier failed to write a page to the disk, reading that page may fail after this call.
+        Overwriting the whole page makes it readable again.
         """
 
     @abstractmethod

@@ -20,9 +20,9 @@ LIBRARY_PATH: Final = Path(__file__).with_suffix(".lib")
 _TOOK_S: Final = struct.Struct("d")
 
 SendRequest = Callable[[int, int, bytes, int, int], int]
-"""The C function `send_request(pipe, descriptor, data, size, offset)`, which returns 0 or an errno.
+"""The C function `send_request(pipe, descriptor, data, size, offset)`, which asks the WAL thread for a write.
 
-Empty data interrupts `serve`.
+The function returns 0 or an errno. A request with empty data makes the WAL thread return from C to Python.
 """
 Serve = Callable[[int, int, int], int]
 """The C function `serve(request_pipe, result_pipe, timeout_ms)`. A timeout of -1 means none."""

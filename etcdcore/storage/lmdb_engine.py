@@ -15,10 +15,8 @@ Invariants:
 4. Buffered appends are flushed into the transaction before any other operation on the transaction.
 5. After a failed sync of the data file, every later sync fails too, since the kernel reports lost pages only once.
 
-If address space is limited, the memory map covers only the file plus some headroom (see `lmdb_map`). A commit then
-enlarges the map, which requires closing all transactions. Once half of the headroom is used, the map grows if no
-read-only snapshot is open and no thread is syncing or copying. At three quarters, the commit closes the snapshots and
-waits for such a thread.
+If address space is limited, the memory map is only somewhat larger than the file (see `lmdb_map`). The engine then
+enlarges the map as the file grows.
 """
 
 import os
@@ -53,9 +51,10 @@ _APPENDED_BYTES_MAX: Final = 1 << 16
 """Appends are buffered up to this many bytes. One bulk call costs half as much as a call for each record."""
 
 _PIN_ATTEMPTS_MAX: Final = 1000
-"""The most attempts to read a commit's meta page before later commits overwrite that page.
+"""The limit on attempts to read the meta page of LMDB's latest commit.
 
-Commits happen every 100 ms and an attempt takes microseconds, so needing more than two attempts would be a bug.
+An attempt fails if newer commits overwrite the page meanwhile. That is rare, because commits happen every 100 ms and an
+attempt takes microseconds. Needing more than two attempts would be a bug.
 """
 
 _Pairs = Iterator[tuple[bytes, bytes]]
@@ -63,11 +62,13 @@ _Pairs = Iterator[tuple[bytes, bytes]]
 
 @final
 class LmdbEngine(Engine):
-    """An LMDB database in the directory `path`, created if missing and opened at its last synced commit.
+    """A storage engine that keeps its LMDB database in the directory `path`, which is created if missing.
 
-    `restored` is True if opening discarded later commits. `map_bytes` limits the size of the database. `file_ops` does
-    the file operations that replace the database with a leader's snapshot, so that tests can interrupt each step. The
-    constructor raises EngineError or EngineCorrupt.
+    Opening reverts the database to its last synced commit, and sets `restored` if that discarded later commits. It
+    raises EngineError or EngineCorrupt.
+
+    `map_bytes` limits the size of the database. Tests pass `file_ops` to interrupt the installation of a leader's
+    snapshot at each step.
     """
 
     def __init__(self, path: str, map_bytes: int = MAP_BYTES_DEFAULT, file_ops: FileOps | None = None) -> None:
@@ -110,9 +111,10 @@ class LmdbEngine(Engine):
         self._install_new_file()
 
     def _install_new_file(self) -> None:
-        """Replaces the data file with the new file in the directory `rewritten`. A crash leaves one of the two files.
+        """Replaces LMDB's data file with the file that was built in the directory `rewritten`.
 
-        The saved copy of LMDB's meta page is removed first, because that page describes the old file.
+        After a crash, either the old or the new file is in place. synced.meta, the saved copy of LMDB's meta page, is
+        deleted first because it describes the old file.
         """
         target = self._path / REWRITTEN_NAME
         remove_synced_state(self._path)
@@ -161,10 +163,10 @@ class LmdbEngine(Engine):
         self._clear_appended()
 
     def _flush_for_read(self) -> None:
-        """Writes the buffered appends into the transaction, so that a read sees them.
+        """Writes the buffered appends into the LMDB transaction, so that a read sees them.
 
-        If that fails, all uncommitted writes are rolled back. The reading code may ignore the error, so the next commit
-        fails too and reports the loss.
+        If that fails, all uncommitted writes are rolled back and EngineError is raised. The next commit then fails too,
+        so the loss is reported even if the reader has ignored the error.
         """
         try:
             self._flush_appended()
@@ -225,6 +227,12 @@ class LmdbEngine(Engine):
             self._grow_if_due()
 
     def _grow_if_due(self) -> None:
+        """Enlarges the memory map if the file has used up half of the headroom, the part of the map beyond the file.
+
+        Enlarging closes all transactions, so it is postponed while a read-only snapshot is open or another thread syncs
+        or copies the database. Once three quarters of the headroom are used, this method closes the snapshots and waits
+        for that thread.
+        """
         left_bytes = self._mapped_bytes - self._committed_bytes()
         if left_bytes > self._headroom_bytes // 2:
             return

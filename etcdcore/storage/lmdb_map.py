@@ -23,15 +23,15 @@ from etcdcore.storage.synced_state import DATA_FILE_NAME
 MAP_BYTES_DEFAULT: Final = 1 << 40
 HEADROOM_BYTES_MIN: Final = 16 << 20
 _HEADROOM_BYTES_LIMITED: Final = 1 << 30
-"""Limits the headroom (the part of the memory map beyond the file) under `ulimit -v`, to leave addresses for the heap.
+"""Under `ulimit -v`, the most by which the memory map may exceed the data file. This leaves addresses for the heap.
 
-The limit is this value or the size of the file, whichever is larger.
+If the file is larger than this value, the map may be up to twice the size of the file instead.
 """
 _HEADROOM_SHARE: Final = 4
 _RETRY_SHARE: Final = 8
-"""If the kernel refuses a memory map, the part of the map beyond the file is divided by this for the next attempt.
+"""The factor by which the headroom (the part of the memory map beyond the file) shrinks after a failed mmap.
 
-With a divisor of 2, the map would take most of the largest free address range.
+Merely halving it would let the next attempt take most of the largest free address range.
 """
 _ALIGNMENT_BYTES: Final = 1 << 20
 _STATM: Final = Path("/proc/self/statm")

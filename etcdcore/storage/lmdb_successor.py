@@ -1,14 +1,16 @@
-"""Builds and installs a successor: a new LMDB file, filled from a leader's snapshot, that replaces the engine.
+"""Builds and installs a successor: a new LMDB file, filled from a leader's snapshot, that replaces the current file.
 
-    db/data.mdb             the engine in use
+    db/data.mdb             the file in use
     db/incoming/data.mdb    a successor that is being filled
     db/successor/data.mdb   a successor that is complete and synced
-    db/former.mdb           the replaced engine, until it is removed
+    db/former.mdb           the replaced file, until it is removed
 
-`install_successor` syncs each step before the next. The right column shows what a crash after the step leaves:
-1. Rename data.mdb to former.mdb.            The successor and no engine. Opening creates an empty one.
-2. Remove the old file's synced.meta.        The same.
-3. Rename successor/data.mdb to data.mdb.    The successor as the engine.
+`install_successor` takes three steps, and syncs each step before the next:
+1. Rename data.mdb to former.mdb.
+2. Remove synced.meta, the saved copy of the old file's meta page.
+3. Rename successor/data.mdb to data.mdb.
+
+A crash between the steps leaves the successor intact, but no data.mdb. Opening the engine then creates an empty one.
 """
 
 from pathlib import Path
@@ -28,7 +30,7 @@ SUCCESSOR_NAME: Final = "successor"
 FORMER_FILE_NAME: Final = "former.mdb"
 _LOCK_FILE_NAME: Final = "lock.mdb"
 _UNWRITTEN_BYTES_MAX: Final = 256 * 1024
-"""While a received snapshot is written, the kernel is asked to flush the file each time this many bytes were added.
+"""While a snapshot is being received, its file is flushed to the disk in pieces of this size.
 
 Flushing the whole file at the end would delay other disk writes.
 """

@@ -179,7 +179,7 @@ class MemoryEngine(Engine):
         """Does nothing, since memory is not fragmented."""
 
     def swap(self) -> None:
-        """Does nothing, since `rewrite` made no new file."""
+        """Does nothing, since an in-memory engine has no defragmented file to switch to."""
 
     def open_incoming(self) -> IncomingEngine:
         self.successor = None

@@ -83,12 +83,12 @@ def list_segments(file_ops: FileOps, directory: Path) -> list[SegmentName]:
 
 
 def position_of(segments: Sequence[SegmentName], first_wanted: LogIndex) -> int:
-    """Returns the position in `segments` at which to start reading to get all entries from `first_wanted` on.
+    """Returns the position of the WAL segment at which reading must start to get all entries from `first_wanted` on.
 
-    Returns -1 if the needed segment was removed. The search runs backwards, because a later segment may start at a
-    lower index if Raft overwrote the tail of the log. The result is the last segment that starts at or before
-    `first_wanted`. Entries in earlier segments are either older or overwritten.
+    That is the last segment that starts at or before `first_wanted`. The result is -1 if that segment was removed.
     """
+    # Search backwards: if Raft overwrote the tail of the log, a later segment may start at a lower index.
+    # The segments before the result hold only older or overwritten entries.
     for position in range(len(segments) - 1, -1, -1):
         if segments[position].first_index <= first_wanted:
             return position
@@ -97,7 +97,7 @@ def position_of(segments: Sequence[SegmentName], first_wanted: LogIndex) -> int:
 
 @final
 class SegmentWrite:
-    """The bytes of one write to one WAL segment. A write to a segment that is not open yet starts that segment."""
+    """The bytes to write at one offset of one WAL segment file. The first write to a segment also starts its file."""
 
     __slots__ = ("name", "offset", "parts")
 
@@ -208,10 +208,10 @@ class SegmentFiles:
         self._has_spare = True
 
     def drop(self, names: Sequence[SegmentName]) -> None:
-        """Removes segment files, oldest first so that a crash leaves no gap. Raises WalWriteFailed.
+        """Removes WAL segment files, oldest first so that a crash leaves no gap. Raises WalWriteFailed.
 
-        One file is filled with zeros and kept for reuse, unless disk space is scarce. Other writes may then be waiting
-        for the space.
+        One of the files is filled with zeros and kept for reuse as a later segment. If the disk is nearly full, no file
+        is kept, because other writes may need the space.
         """
         recycled = self._directory / _RECYCLED_NAME
         is_recycling = False

@@ -22,9 +22,10 @@ DATA_FILE_NAME: Final = "data.mdb"
 SYNCED_FILE_NAME: Final = "synced.meta"
 
 PREFIX: Final = b"0" * 36
-"""The first bytes of the file synced.meta, where earlier releases store a boot id.
+"""The first 36 bytes of the file synced.meta. This release ignores them, but earlier releases read a boot id there.
 
-Those releases restore the saved LMDB meta page only if the boot id differs from the current one. Zeros always differ.
+An earlier release reverts LMDB to the last synced commit only if that id shows that the machine has rebooted. Zeros
+match no real boot id, so after a downgrade the earlier release always reverts.
 """
 
 # The layout of LMDB 0.9 on 64-bit systems.

@@ -81,8 +81,8 @@ class TornTail:
 class WalContents:
     """The result of `Wal.open`: the entries after the requested index, the last hard state and all snapshot records.
 
-    `installed` is the last snapshot that came from a leader and replaced the log. If that snapshot is beyond the
-    requested index, `entries` starts after the snapshot instead.
+    If the WAL records that a leader's snapshot replaced the log, `installed` describes the last such snapshot.
+    `entries` then holds only entries that follow that snapshot.
     """
 
     __slots__ = ("entries", "hard_state", "installed", "metadata", "snapshot_markers", "torn_tail")
@@ -100,9 +100,7 @@ class WalContents:
 class WalGroup:
     """A batch of WAL records that are written and synced together (group commit).
 
-    `obsolete_segments` lists the segment files to remove once the records are durable. `token` is the number to report
-    to the caller then (see `WalWriter.append`). After the writer thread has taken a batch, no other thread changes the
-    batch.
+    No other thread changes a batch after the writer thread has taken it.
     """
 
     __slots__ = ("byte_count", "must_sync", "obsolete_segments", "token", "writes")
@@ -110,7 +108,9 @@ class WalGroup:
     def __init__(self) -> None:
         self.writes: Final[list[SegmentWrite]] = []
         self.obsolete_segments: Final[list[SegmentName]] = []
+        """The segment files to remove once this batch of WAL records is durable."""
         self.token: int | None = None
+        """The caller's number for the last append in this batch. It is reported back once the batch is durable."""
         self.must_sync = False
         self.byte_count = 0
 
@@ -439,13 +439,15 @@ class _WalReader:
         return SegmentFiles(self._directory, self._ops, self._segment_bytes, name, descriptor, length)
 
     def _rewrite_last_group(self, descriptor: int, scan: SegmentScan, data: bytes, length: int) -> None:
-        """Repeats and syncs the WAL's last write at startup, since only the earlier writes are known to be durable.
+        """Writes and syncs the last batch of WAL records again at startup.
 
-        Whole pages are written, since a page whose write-back failed may be unreadable. The cached pages are evicted
-        first, since the file system may consider their blocks written although its on-disk metadata does not.
+        The previous process may have died before syncing that batch, or its sync may have failed. The records would
+        then be readable from the page cache without being on the disk.
         """
+        # Write whole pages, because a page that the kernel failed to write may be unreadable.
         start = max(record.offset for record in scan.records if record.starts_group) // PAGESIZE * PAGESIZE
         end = min(scan.end + -scan.end % PAGESIZE, length)
+        # After a failed write, the cached state may mark blocks as written that the metadata on disk does not.
         self._ops.drop_cache(descriptor)
         self._ops.write(descriptor, data[start:end], start)
         self._ops.sync(descriptor)

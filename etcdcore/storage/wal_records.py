@@ -154,13 +154,12 @@ def scan_segment(data: bytes, seed: int) -> SegmentScan:
 def find_corruption(data: bytes, seed: int, scan: SegmentScan) -> str | None:
     """Decides whether the invalid bytes in the last WAL segment are corruption or an unfinished (torn) write.
 
-    Returns a description of the corruption, or None for a torn write. The decision depends on the valid records after
-    the damage:
-    1. There are none. The write was torn, or the very last record is damaged, which is indistinguishable.
-    2. A valid record starts a later write. The damaged part was durable before that write (invariant 1), so this is
-       corruption.
-    3. All valid records belong to the damaged write. That write was torn if a sector in between is all zeros. Otherwise
-       this is corruption.
+    Returns a description of the corruption, or None for a torn write. The valid records after the damage decide:
+    1. No valid record follows. This counts as a torn write, although it may be a damaged final record.
+    2. A record of a later write follows. This is corruption, because a write starts only after the previous write is
+       durable.
+    3. Only records of the damaged write follow. If a sector before those records is all zeros, the sector never reached
+       the disk and the write was torn. Otherwise this is corruption.
     """
     if scan.broken_chain:
         return "the record is valid but does not follow the one before it"
@@ -182,9 +181,10 @@ def find_corruption(data: bytes, seed: int, scan: SegmentScan) -> str | None:
 
 
 def _has_missing_sector(data: bytes, start: int, end: int) -> bool:
-    """Returns True if a sector that overlaps `start` to `end` is all zeros, ignoring the bytes before `start`.
+    """Returns True if some disk sector in `data[start:end]` is all zeros, which means that it was never written.
 
-    The magic bytes at `start` are nonzero, so a single flipped bit cannot make that sector appear missing.
+    Only the bytes from `start` on count in the first sector. A record starts there with nonzero magic bytes, so a
+    single flipped bit cannot turn those bytes into zeros.
     """
     at = start
     while at < end:

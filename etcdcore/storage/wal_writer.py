@@ -408,10 +408,11 @@ class WalWriter:
             self._loop.call_soon_threadsafe(self._on_failure, full)
 
     def _token_with_unsynced(self, token: int | None) -> int | None:
-        """Returns the token (the caller's number for an append) to pass to `on_durable` after a finished write.
+        """Returns the append number (token) to report as complete after a WAL write has finished.
 
-        That is `token`, unless the appends that were queued meanwhile need no sync. Those appends count as complete
-        too, so their higher token is returned. The caller holds the lock.
+        Normally that is `token`, the number of the last append in the write. But if only appends that need no sync were
+        queued during the write, they need not wait, and the number of the last one is returned. The caller holds the
+        lock.
         """
         pending = self._pending
         if pending.token is not None and not pending.must_sync:

@@ -30,7 +30,10 @@ BULK: Final = 1
 MESSAGE: Final = 1
 """A record with one Raft message."""
 DATA: Final = 2
-"""A record with application data for the peer. Layout: connection number u64 (see `outgoing.LINK`) | data."""
+"""The kind of a record that carries application data rather than a Raft message.
+
+Layout: connection number u64 | data. The number lets the receiver discard data that was sent before a reconnect.
+"""
 PING: Final = 3
 """A record with eight bytes that the receiver must echo."""
 PONG: Final = 4

@@ -93,7 +93,8 @@ class Identity:
 def answer_to(hello: Hello, own: Identity, removed: Container[int], connected_since: int) -> Answer:
     """Decides whether to accept a peer's connection, and returns the reply to the peer's handshake message.
 
-    `connected_since` is the start time of the process that is already connected under the sender's id, or 0.
+    If two processes use the same member id, the one that started earlier is refused. For that check, `connected_since`
+    is the start time of the process that is already connected with the sender's id, or 0 if there is none.
     """
     version = min(hello.versions[1], VERSIONS[1])
     if version < max(hello.versions[0], VERSIONS[0]):

@@ -42,7 +42,11 @@ class LinkReceiver(ABC):
 
     @abstractmethod
     def data_received(self, body: bytes) -> None:
-        """Receives application data from the peer, still prefixed with the connection number (`outgoing.LINK`)."""
+        """Receives one record of application data from the peer.
+
+        `body` starts with a connection number, which reveals data that was sent before a reconnect (see
+        `outgoing.LINK`).
+        """
 
     @abstractmethod
     def incoming_lost(self, link: "IncomingLink") -> None:
@@ -64,8 +68,7 @@ class IncomingLink:
         self._outbox: Final = Outbox()
         self._early = b""
         self._is_answered = False
-        """Whether the handshake was answered. This prevents a second answer, since TLS may deliver data after a close.
-        """
+        """Whether the handshake was answered. TLS may deliver data even after a close, which must not be answered."""
         self._timer: asyncio.TimerHandle | None = None
 
     def begin(self, transport: asyncio.Transport, data: bytes) -> None:
@@ -94,7 +97,11 @@ class IncomingLink:
         return False
 
     def pause_writing(self) -> None:
-        """Does nothing. Only replies to pings are written, and a peer that gets no replies disconnects."""
+        """Ignores asyncio's signal that the write buffer is full.
+
+        The buffer cannot grow far. This end writes only replies to pings, and a peer that does not receive those
+        replies disconnects.
+        """
 
     def resume_writing(self) -> None:
         pass

@@ -1,4 +1,7 @@
-"""The connection that this member has opened to a peer, to send messages and data. Only replies to pings return."""
+"""The connection that this member opens to send Raft messages and application data to a peer.
+
+After the handshake, the peer sends only replies to pings on this connection.
+"""
 
 import asyncio
 from abc import ABC, abstractmethod
@@ -23,9 +26,11 @@ DATA_WAITING_BYTES_MAX: Final = 16 << 20
 """The queue size above which application data is refused. `send_data` then returns False."""
 _TIME: Final = Struct(">d")
 LINK: Final = Struct(">Q")
-"""The prefix of application data: the sequence number of the receiver's own connection to the sender.
+"""The encoding of the connection number that precedes each record of application data.
 
-The receiver uses the number to discard data that was sent before a reconnect.
+Two members have one connection in each direction, and each member numbers the connections that it opens. When A sends
+data to B, A adds the number of B's connection to A. If B has reconnected meanwhile, the number is outdated and B
+discards the data.
 """
 
 
@@ -113,10 +118,11 @@ class OutgoingLink:
         return True
 
     def send_data(self, link: int, data: bytes) -> bool:
-        """Sends application data. Returns False if the send queue is full.
+        """Sends application data to the peer. Returns False if the send queue is full.
 
-        `link` is the sequence number of the peer's current connection to this member. The peer discards the data if it
-        has reconnected since.
+        Two members have one connection in each direction. If either connection breaks, the peer treats all data in
+        flight as lost, and must not deliver that data late. So the data is tagged with `link`, the sequence number of
+        the opposite connection, and the peer discards data with an outdated tag.
         """
         if self._outbox.waiting_bytes(BULK) > DATA_WAITING_BYTES_MAX:
             return False

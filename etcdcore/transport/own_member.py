@@ -57,7 +57,11 @@ class OwnMember(ABC):
         """Called when data in flight to or from the peer is lost."""
 
     def excuses_silence(self) -> bool:
-        """Returns whether peers may be silent now because they are applying a long entry (`member.driver.grace`)."""
+        """Returns True if connections to silent peers should stay open for now.
+
+        That is the case after a log entry that took long to apply. The peers are probably busy with the same entry, and
+        cannot answer pings.
+        """
         return False
 
     @abstractmethod

@@ -1,19 +1,21 @@
 """Manages the two connections between this member and one peer, one opened by each side.
 
-Application data must arrive in order and without duplicates, and both members must learn of any loss. So such data
-flows only while both connections are up. Each member numbers the connections that it opens, and data is tagged with the
-number of the receiver's connection to the sender. The tag separates data sent before a reconnect from data sent after
-it.
+Besides Raft messages, the connections carry application data. That data must arrive in order and without duplicates,
+and both members must learn of any loss. So the data flows only while both connections are up.
+
+Data that was sent before a reconnect must not be delivered after it. To recognize such data, each member numbers the
+connections that it opens. When A sends data to B, A tags the data with the number of B's connection to A.
 
 Example: B's connection 4 to A breaks, and B opens connection 5. B now drops arriving data that A tagged with 4. When A
 accepts connection 5, A learns of the loss, before it receives any later data.
 
 Invariants:
-1. `own.peer_lost` is called once for each period in which both connections were up, before any data of the next period.
+1. When one of the two connections breaks, the local member is notified once (`peer_lost`), before any later data is
+   delivered.
 2. Nothing is queued for a disconnected peer. Messages are dropped, and Raft is notified in a later event-loop
    iteration.
-3. Snapshot transfers are aborted when the main connection to the peer closes. Pings on that connection detect a dead
-   machine within seconds.
+3. Snapshot transfers are aborted when the outgoing connection to the peer closes. Pings on that connection detect a
+   dead machine within seconds.
 """
 
 import asyncio
@@ -35,16 +37,17 @@ _log = get_logger()
 
 RETRY_S_MIN: Final = 0.05
 RETRY_S_MAX: Final = 1.0
-"""The longest pause between connection attempts. Each pause is randomized to between half and all of its length."""
+"""The upper limit of the backoff between connection attempts. The actual pause is a random 50 to 100% of the backoff.
+"""
 REFUSED_PAUSE_S: Final = 2.0
 """The pause before reconnecting to a peer that has refused this member.
 
 Meanwhile the peer may apply the membership change that makes the connection acceptable.
 """
 EARLY_MAX: Final = 1024
-"""The limit on application data records that are buffered until this member's own handshake is answered.
+"""The most records of application data to buffer from a peer while the connection to that peer is still being opened.
 
-The peer's data travels on a different connection than its handshake reply, so the data can arrive first.
+Data is delivered only while the connections in both directions are up, and the peer's connection may be up first.
 """
 
 

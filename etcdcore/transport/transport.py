@@ -28,11 +28,12 @@ _log = get_logger()
 PEERS_MAX: Final = 64
 """The limit on the number of peers.
 
-A limit is needed because any member with the right cluster id is accepted, even an unknown one: this member may not
-have applied that member's addition yet.
+The transport accepts even unknown members if their cluster id is right, because they may have just joined the cluster.
+Without a limit, such peers could accumulate.
 """
 PINGS_PER_TIMEOUT: Final = 4
-"""The number of pings sent during the time after which a silent connection is closed."""
+"""The number of pings sent to a peer within one silence timeout. A connection without replies for that long is closed.
+"""
 _REASONS: Final = {
     REMOVED: "refused a connection from a removed member",
     CLUSTER: "request cluster ID mismatch",
@@ -40,17 +41,19 @@ _REASONS: Final = {
 """The log messages for particular reasons to refuse a peer's connection. Other reasons share a generic message."""
 
 
+# This class also implements the protocols `GuestProtocol`, for the peer listener, and `LinkAcceptor`.
 @final
 class PeerTransport(PeersPort):
-    """Carries a member's messages over the network. A connection that is silent for `silence_s` is reopened.
+    """Carries a member's Raft messages over the network: dials every peer, and accepts the peers' connections.
 
-    The class also accepts the peers' connections, as the listener's `GuestProtocol` and as a `LinkAcceptor`.
+    A connection on which the peer is silent for `silence_s` seconds is closed and opened again.
     """
 
     def __init__(self, own: OwnMember, dialer: Dialer, silence_s: float, rng: Random, takes_peers: bool = True) -> None:
-        """`own` is not called yet, so the member may still be under construction.
+        """Creates the transport for the local member `own`, which may still be under construction and is not called
+        yet.
 
-        `takes_peers` is whether the member listens on a peer port.
+        `takes_peers` is True if the member listens on a peer port.
         """
         self._takes_peers: Final = takes_peers
         self._own: Final = own
@@ -164,8 +167,10 @@ class PeerTransport(PeersPort):
         _log.info("removed remote peer", **names)
 
     def _lost(self, member_id: MemberId) -> None:
-        """Reports the peer as unreachable in the next event-loop iteration, since Raft must not be called while it
-        sends.
+        """Schedules a report to Raft that the peer is unreachable.
+
+        The report waits for the next event-loop iteration, because Raft is in the middle of sending and is not
+        reentrant.
         """
         if not self._unreachable:
             asyncio.get_running_loop().call_soon(self._report_unreachable)
