@@ -169,16 +169,16 @@ class Member(TaskOwner):
         """Set while writes can proceed, and after the member has stopped for good."""
         self._ended: Final = asyncio.Event()
         self._driver = Driver(
-            config,
-            self._raft,
-            parts.log,
-            self._state,
-            self._lifecycle,
-            self._wal,
-            self._peers,
-            self._clock,
-            MemberHost(self),
-            rng.getrandbits(64),
+            config=config,
+            raft=self._raft,
+            log=parts.log,
+            state=self._state,
+            lifecycle=self._lifecycle,
+            disk=self._wal,
+            peers=self._peers,
+            clock=self._clock,
+            host=MemberHost(self),
+            nonce=rng.getrandbits(64),
         )
         self.leader_calls: Final = LeaderCalls(self._driver, self._peers, config, rng.getrandbits(62))
         """Sends lease requests and membership changes to the leader."""

@@ -56,6 +56,7 @@ class CommittedEntries:
 
     def __init__(
         self,
+        *,
         config: MemberConfig,
         raft: RawNode,
         state: AppliedState,

@@ -63,6 +63,7 @@ class Driver:
 
     def __init__(
         self,
+        *,
         config: MemberConfig,
         raft: RawNode,
         log: MemoryStorage,
@@ -92,32 +93,32 @@ class Driver:
         )
         self._reads: Final = ReadBarriers(state.counts, int(config.request_timeout_s * 1000) // config.tick_ms, nonce)
         self._leadership: Final = Leadership(
-            config,
-            raft,
-            state,
-            self.membership,
-            self.submissions,
-            self._reads,
-            self.write_state,
-            self.listeners,
-            clock,
-            host,
+            config=config,
+            raft=raft,
+            state=state,
+            membership=self.membership,
+            submissions=self.submissions,
+            reads=self._reads,
+            write_state=self.write_state,
+            listeners=self.listeners,
+            clock=clock,
+            host=host,
         )
         self.grace: Final = Grace(config, raft, state, self.membership, peers)
         self._committed: Final = CommittedEntries(
-            config,
-            raft,
-            state,
-            self.membership,
-            self.submissions,
-            self._reads,
-            self._leadership,
-            self.write_state,
-            self.listeners,
-            lifecycle,
-            clock,
-            host,
-            self.grace,
+            config=config,
+            raft=raft,
+            state=state,
+            membership=self.membership,
+            submissions=self.submissions,
+            reads=self._reads,
+            leadership=self._leadership,
+            write_state=self.write_state,
+            listeners=self.listeners,
+            lifecycle=lifecycle,
+            clock=clock,
+            host=host,
+            grace=self.grace,
         )
         self._stall: Final = StallWatch(config.election_ticks)
         self._held: Ready | None = None

@@ -38,6 +38,7 @@ class Leadership:
 
     def __init__(
         self,
+        *,
         config: MemberConfig,
         raft: RawNode,
         state: AppliedState,

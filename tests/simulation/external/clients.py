@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from tests.simulation.external.world import SharedWorld
+from tests.simulation.external.world import ExternalWorld
 from tests.simulation.harness.zookeeper.client import OPEN
 from tests.simulation.harness.zookeeper.peer import Peer
 from zkbridge import opcodes
@@ -24,7 +24,7 @@ class Clients:
     `done` counts the successful setData requests on the `COUNTED` znode, and `unknown` those with an unknown outcome.
     """
 
-    def __init__(self, world: SharedWorld) -> None:
+    def __init__(self, world: ExternalWorld) -> None:
         self._world = world
         self._random = world.random
         self._peers = [(bridge, world.open_session(bridge)) for bridge in world.bridges for _ in range(4)]
@@ -87,7 +87,7 @@ class Clients:
         return not self._waiting
 
 
-async def start_two_bridges(world: SharedWorld, folder: Path) -> Clients:
+async def start_two_bridges(world: ExternalWorld, folder: Path) -> Clients:
     """Starts two servers, creates the znodes that `Clients` needs, and returns the clients."""
     for _ in range(2):
         await world.start_bridge(folder)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from tests.simulation.external.store import SharedStore, StepBackend
+from tests.simulation.external.store import SimulatedEtcd, StepBackend
 from tests.simulation.harness import faults
 from tests.simulation.harness.loop import SimLoop
 from tests.simulation.harness.network import SimNetwork
@@ -34,7 +34,7 @@ class TimedBackend(StepBackend):
     Writes are never merged into one transaction, so each write has its own revision and zxid.
     """
 
-    def __init__(self, store: SharedStore, loop: SimLoop) -> None:
+    def __init__(self, store: SimulatedEtcd, loop: SimLoop) -> None:
         super().__init__(store, Limits(128, 1 << 20, False))
         self._loop: Final = loop
         self._ended: Final = asyncio.Event()
@@ -82,9 +82,9 @@ class TimedBackend(StepBackend):
 
 
 class ExternalProcess(BridgeProcess):
-    """A simulated process that runs a server on the shared etcd."""
+    """A simulated process that runs a server on the external etcd."""
 
-    def __init__(self, name: str, network: SimNetwork, store: SharedStore, port: int) -> None:
+    def __init__(self, name: str, network: SimNetwork, store: SimulatedEtcd, port: int) -> None:
         self._network = network
         self._store: Final = store
         self._port: Final = port
@@ -101,7 +101,7 @@ class ExternalScenario(ZooKeeperScenario):
     def __init__(self, seed: int, faults_wanted: int | None = None) -> None:
         super().__init__(seed)
         self._ports.extend(range(FIRST_PORT, FIRST_PORT + BRIDGES))
-        self._store: Final = SharedStore()
+        self._store: Final = SimulatedEtcd()
         self._bridges: Final[list[ExternalProcess]] = []
         self._dead: Final[list[ExternalProcess]] = []
         self._faults_wanted = self.world.rng.randint(2, 6) if faults_wanted is None else faults_wanted

@@ -20,7 +20,7 @@ LIMITS: Final = Limits(128, 1 << 20, True)
 
 
 @final
-class SharedStore:
+class SimulatedEtcd:
     """The keys, the leases and the full revision history of the simulated etcd."""
 
     def __init__(self) -> None:
@@ -95,7 +95,7 @@ class _Reached(RevisionWaiter):
 class StepBackend(ExternalBackend):
     """One server's connection to the simulated etcd. The test drives it with `send`, `answer` and `watch`."""
 
-    def __init__(self, store: SharedStore, limits: Limits = LIMITS) -> None:
+    def __init__(self, store: SimulatedEtcd, limits: Limits = LIMITS) -> None:
         self.store: Final = store
         self._limits: Final = limits
         self._answers: Final[deque[tuple[list[Chain], list[int], int]]] = deque()

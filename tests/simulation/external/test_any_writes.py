@@ -10,7 +10,7 @@ from tests.simulation.external.clients import (
     WRITES,
     start_two_bridges,
 )
-from tests.simulation.external.world import SharedWorld, run_shared
+from tests.simulation.external.world import ExternalWorld, run_shared
 
 SEEDS = range(scaled(20))
 
@@ -18,7 +18,7 @@ SEEDS = range(scaled(20))
 @pytest.mark.parametrize("loses_answers", [False, True])
 @pytest.mark.parametrize("seed", SEEDS)
 def test_every_write_is_answered_and_takes_effect_once(tmp_path: Path, seed: int, loses_answers: bool) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         clients = await start_two_bridges(world, tmp_path)
         for _ in range(WRITES):
             clients.write()

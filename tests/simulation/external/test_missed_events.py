@@ -17,7 +17,7 @@ from tests.simulation.external.clients import (
     make_due_container,
     start_two_bridges,
 )
-from tests.simulation.external.world import SharedWorld, run_shared
+from tests.simulation.external.world import ExternalWorld, run_shared
 from tests.simulation.harness.zookeeper.client import OPEN
 from tests.simulation.harness.zookeeper.peer import Peer
 from zkbridge import opcodes
@@ -292,7 +292,7 @@ def test_a_race_lost_to_a_znode_that_is_gone_again_causes_no_reload(tmp_path):
 
 @pytest.mark.parametrize("seed", range(scaled(40)))
 def test_no_acknowledged_write_is_lost_whichever_events_are_missed(tmp_path: Path, seed: int) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         clients = await start_two_bridges(world, tmp_path)
         for _ in range(WRITES):
             clients.write()

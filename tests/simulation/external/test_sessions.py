@@ -8,7 +8,7 @@ from tests.simulation.external.clients import (
     EPHEMERAL,
     EPHEMERAL_SEQUENTIAL,
 )
-from tests.simulation.external.world import SharedWorld, run_shared
+from tests.simulation.external.world import ExternalWorld, run_shared
 from tests.simulation.harness.zookeeper.peer import Peer
 from zkbridge import opcodes
 from zkbridge.jute.records import DeleteRequest
@@ -30,7 +30,7 @@ def pass_time(bridge: Bridge, from_ms: int, ms: int) -> None:
 
 
 def test_a_session_moves_with_its_client_to_another_bridge(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         first, second = [await world.start_bridge(tmp_path) for _ in range(2)]
         old = world.open_session(first)
         old.create("/e", EPHEMERAL)
@@ -54,7 +54,7 @@ def test_a_session_moves_with_its_client_to_another_bridge(tmp_path: Path) -> No
 
 
 def test_a_reconnecting_client_sees_the_writes_of_its_previous_connection(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
         last = world.open_session(bridge)
         last.create("/e", EPHEMERAL)
@@ -68,7 +68,7 @@ def test_a_reconnecting_client_sees_the_writes_of_its_previous_connection(tmp_pa
 
 
 def test_a_new_session_is_found_by_a_bridge_whose_replica_does_not_have_it_yet(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         first, second = [await world.start_bridge(tmp_path) for _ in range(2)]
         near = world.backends[0]
         old = Peer(first)
@@ -87,7 +87,7 @@ def test_a_new_session_is_found_by_a_bridge_whose_replica_does_not_have_it_yet(t
 
 
 def test_a_wrong_password_moves_nothing(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         first, second = [await world.start_bridge(tmp_path) for _ in range(2)]
         old = world.open_session(first)
         thief = Peer(second)
@@ -101,7 +101,7 @@ def test_a_wrong_password_moves_nothing(tmp_path: Path) -> None:
 
 
 def test_only_the_bridge_that_holds_a_session_expires_it(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         first, second = [await world.start_bridge(tmp_path) for _ in range(2)]
         peer = world.open_session(first)
         now_ms = monotonic_ms()
@@ -117,7 +117,7 @@ def test_only_the_bridge_that_holds_a_session_expires_it(tmp_path: Path) -> None
 
 
 def test_one_bridge_adopts_a_dead_bridges_sessions_and_grants_a_full_timeout(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         first, second, third = [await world.start_bridge(tmp_path) for _ in range(3)]
         peer = world.open_session(first)
         peer.create("/e", EPHEMERAL)
@@ -143,7 +143,7 @@ def test_a_lease_outlives_the_longest_silence_that_its_session_can_survive(tmp_p
     death after 12 s. Then the session gets a full timeout, which a reconnect may have increased.
     """
 
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         first, second = [await world.start_bridge(tmp_path) for _ in range(2)]
         old = Peer(first)
         old.timeout_ms = 2 * TICK_MS
@@ -164,7 +164,7 @@ def test_a_lease_outlives_the_longest_silence_that_its_session_can_survive(tmp_p
 def test_a_session_that_moved_to_another_bridge_is_not_expired(tmp_path: Path) -> None:
     """The old server is partitioned from etcd for a full timeout. It learns of the move only when its expiry fails."""
 
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         first, second = [await world.start_bridge(tmp_path) for _ in range(2)]
         old = world.open_session(first)
         now_ms = monotonic_ms()
@@ -183,7 +183,7 @@ def test_a_session_that_moved_to_another_bridge_is_not_expired(tmp_path: Path) -
 
 
 def test_silent_sessions_end_together_though_they_have_one_busy_parent(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
         silent = [world.open_session(bridge) for _ in range(10)]
         silent[0].create("/p")
@@ -208,7 +208,7 @@ def test_a_client_that_closes_its_session_need_not_wait_for_the_reply(tmp_path: 
     meanwhile.
     """
 
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         bridges = [await world.start_bridge(tmp_path) for _ in range(2)]
         leaver = world.open_session(bridges[0])
         other = world.open_session(bridges[loses_race])
@@ -232,7 +232,7 @@ def test_a_session_ends_though_another_client_has_just_deleted_its_ephemeral_and
 ) -> None:
     """The server that closes the session has not seen the two deletes yet, so its first transaction must fail."""
 
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         bridges = [await world.start_bridge(tmp_path) for _ in range(2)]
         leaver, other = [world.open_session(bridge) for bridge in bridges]
         leaver.create("/p")
@@ -257,7 +257,7 @@ def test_a_session_ends_though_another_client_has_just_deleted_its_ephemeral_and
 
 
 def test_a_session_ends_though_an_etcd_client_has_just_deleted_its_ephemeral(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
         leaver = world.open_session(bridge)
         leaver.create("/e", EPHEMERAL)

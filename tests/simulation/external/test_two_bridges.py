@@ -12,7 +12,7 @@ from tests.simulation.external.clients import (
     make_due_container,
 )
 from tests.simulation.external.store import LIMITS
-from tests.simulation.external.world import SharedWorld, run_shared
+from tests.simulation.external.world import ExternalWorld, run_shared
 from tests.simulation.harness.zookeeper.client import OPEN
 from zkbridge import opcodes
 from zkbridge.backend.external.batches import Limits
@@ -26,7 +26,7 @@ SEEDS = range(scaled(30))
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_sequential_names_of_two_bridges_are_all_there_and_none_twice(tmp_path: Path, seed: int) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         bridges = [await world.start_bridge(tmp_path) for _ in range(2)]
         peers = [world.open_session(bridge) for bridge in bridges for _ in range(3)]
         peers[0].create("/p")
@@ -50,7 +50,7 @@ def test_sequential_names_of_two_bridges_are_all_there_and_none_twice(tmp_path: 
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_exactly_one_of_two_creates_of_a_znode_succeeds(tmp_path: Path, seed: int) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         peers = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
         for number in range(10):
             for peer in peers:
@@ -71,7 +71,7 @@ def test_a_sessions_writes_take_effect_in_their_order_over_lost_races(tmp_path: 
     Meanwhile a client of the other server changes the ACL of /a, which forces retries of the writes to /a.
     """
 
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         peers = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
         for path in ("/a", "/b"):
             peers[0].create(path)
@@ -99,7 +99,7 @@ def test_a_sessions_writes_take_effect_in_their_order_over_lost_races(tmp_path: 
 
 
 def test_a_sessions_later_write_waits_for_the_retry_of_one_that_lost_a_race(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         writer, rival = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
         for path in ("/a", "/b"):
             writer.create(path)
@@ -124,7 +124,7 @@ def test_a_sessions_later_write_waits_for_the_retry_of_one_that_lost_a_race(tmp_
 def test_no_write_of_a_session_follows_one_with_an_unknown_outcome(tmp_path: Path) -> None:
     """A client writes a configuration and then a ready flag. The flag must never be set without the configuration."""
 
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         writer, rival = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
         for path in ("/config", "/ready"):
             writer.create(path)
@@ -144,7 +144,7 @@ def test_no_write_of_a_session_follows_one_with_an_unknown_outcome(tmp_path: Pat
 
 
 def test_no_write_of_a_session_follows_one_that_never_reached_the_store(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         writer = world.open_session(await world.start_bridge(tmp_path))
         for path in ("/config", "/ready"):
             writer.create(path)
@@ -162,7 +162,7 @@ def test_no_write_of_a_session_follows_one_that_never_reached_the_store(tmp_path
 
 
 def test_concurrent_unrelated_writes_share_a_revision_and_siblings_never_do(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
         peers = [world.open_session(bridge) for _ in range(4)]
         for parent in ("/p", "/q"):
@@ -183,7 +183,7 @@ def test_concurrent_unrelated_writes_share_a_revision_and_siblings_never_do(tmp_
 def test_an_error_is_confirmed_by_the_store_before_it_is_sent(tmp_path: Path) -> None:
     """The other server has already deleted the child, but the client's server has not received that event."""
 
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         peers = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
         here, there = peers
         here.create("/p")
@@ -212,7 +212,7 @@ def test_an_error_is_confirmed_by_the_store_before_it_is_sent(tmp_path: Path) ->
 def test_a_create_of_a_znode_whose_key_an_etcd_client_deleted_is_answered(tmp_path: Path) -> None:
     """The znode stays in the tree because it has children, although its key is gone from the store."""
 
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
         peer = world.open_session(bridge)
         for path in ("/a", "/a/b"):
@@ -229,7 +229,7 @@ def test_a_create_of_a_znode_whose_key_an_etcd_client_deleted_is_answered(tmp_pa
 
 
 def test_a_failed_multi_that_read_more_than_a_transaction_compares_is_answered(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         here, there = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
         there.create("/late")
         away = world.backends[1]
@@ -253,7 +253,7 @@ def test_a_failed_multi_that_read_more_than_a_transaction_compares_is_answered(t
 
 @pytest.mark.parametrize("flags", [0, EPHEMERAL])
 def test_a_multi_does_not_replace_a_znode_that_has_got_a_child_meanwhile(tmp_path: Path, flags: int) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         here, there = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
         there.create("/a")
         world.settle()
@@ -275,7 +275,7 @@ def test_a_multi_does_not_replace_a_znode_that_has_got_a_child_meanwhile(tmp_pat
 
 
 def test_a_session_with_a_thousand_ephemerals_ends_in_one_revision(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         peers = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
         owner, other = peers
         owner.create("/p")
@@ -300,7 +300,7 @@ def test_a_session_with_a_thousand_ephemerals_ends_in_one_revision(tmp_path: Pat
 def test_a_revoked_lease_updates_the_pzxid_of_all_parents_though_one_is_busy(tmp_path: Path) -> None:
     """A server that starts later must show the same Stat for each parent. `run_shared` compares the trees."""
 
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
         owner, busy = [world.open_session(bridge) for _ in range(2)]
         for parent in ("/busy", "/quiet"):
@@ -323,7 +323,7 @@ def test_a_revoked_lease_updates_the_pzxid_of_all_parents_though_one_is_busy(tmp
 def test_a_revoked_lease_updates_the_pzxid_of_many_parents_with_acls(tmp_path: Path) -> None:
     """A parent with an ACL needs more compares, and etcd limits the compares of one transaction."""
 
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
         owner, other = [world.open_session(bridge) for _ in range(2)]
         parents = [f"/p{number}" for number in range(60)]
@@ -345,7 +345,7 @@ def test_a_revoked_lease_updates_the_pzxid_of_many_parents_with_acls(tmp_path: P
 
 
 def test_a_session_ends_on_a_store_with_a_low_limit_of_operations(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         bridge = await world.start_bridge(tmp_path, Limits(16, 1 << 20, True))
         owner = world.open_session(bridge)
         for number in range(20):
@@ -368,7 +368,7 @@ def test_the_servers_own_reads_add_no_guards_to_the_next_write(tmp_path: Path) -
     write.
     """
 
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         first, second = [await world.start_bridge(tmp_path) for _ in range(2)]
         other, peer = world.open_session(first), world.open_session(second)
         for number in range(LIMITS.operations_max):
@@ -392,7 +392,7 @@ def test_the_servers_own_reads_add_no_guards_to_the_next_write(tmp_path: Path) -
 
 
 def test_a_container_is_reaped_though_its_parent_is_busy_but_a_znode_that_replaced_one_is_not(tmp_path: Path) -> None:
-    async def script(world: SharedWorld) -> None:
+    async def script(world: ExternalWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
         peer, busy = [world.open_session(bridge) for _ in range(2)]
         for path in ("/c", "/d"):

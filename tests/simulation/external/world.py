@@ -9,7 +9,7 @@ from random import Random
 from typing import Final
 from unittest.mock import patch
 
-from tests.simulation.external.store import LIMITS, SharedStore, StepBackend
+from tests.simulation.external.store import LIMITS, SimulatedEtcd, StepBackend
 from tests.simulation.harness.zookeeper.peer import Peer
 from zkbridge.backend.external.batches import Limits
 from zkbridge.config.load import Config
@@ -17,12 +17,12 @@ from zkbridge.server.app import Bridge
 from zkbridge.server.external.mode import ExternalMode
 
 
-class SharedWorld:
-    """Several servers on one `SharedStore`. The seed decides the order of their steps."""
+class ExternalWorld:
+    """Several servers on one `SimulatedEtcd`. The seed decides the order of their steps."""
 
     def __init__(self, seed: int) -> None:
         self.random: Final = Random(seed)
-        self.store: Final = SharedStore()
+        self.store: Final = SimulatedEtcd()
         self.bridges: Final[list[Bridge]] = []
         self.backends: Final[list[StepBackend]] = []
 
@@ -67,11 +67,11 @@ class SharedWorld:
         assert all(tree == trees[0] for tree in trees)
 
 
-def run_shared(script: Callable[[SharedWorld], Awaitable[None]], seed: int = 0) -> None:
+def run_shared(script: Callable[[ExternalWorld], Awaitable[None]], seed: int = 0) -> None:
     """Runs the script, delivers all messages that are still in flight, and checks the servers' in-memory trees."""
 
     async def main() -> None:
-        world = SharedWorld(seed)
+        world = ExternalWorld(seed)
         await script(world)
         world.settle()
         world.check()

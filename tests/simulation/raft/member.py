@@ -89,7 +89,18 @@ class Member(PeersPort, Host, Clock):
         self._is_flush_due = self._is_apply_due = False
         self._installing = None
         self._seen_index = self._checkpoint_index = state.applied_index
-        self.driver = Driver(CONFIG, raft, log, state, life, self.disk, self, self, self, rng.getrandbits(64))
+        self.driver = Driver(
+            config=CONFIG,
+            raft=raft,
+            log=log,
+            state=state,
+            lifecycle=life,
+            disk=self.disk,
+            peers=self,
+            clock=self,
+            host=self,
+            nonce=rng.getrandbits(64),
+        )
         self.driver.listeners.append(Observer(self._cluster, self.member_id))
         self.driver.start()
 

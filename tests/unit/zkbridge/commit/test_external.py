@@ -1,6 +1,6 @@
 """Tests how writes are committed to an external etcd: the compares that each write gets, and which writes must wait."""
 
-from tests.simulation.external.store import SharedStore, StepBackend
+from tests.simulation.external.store import SimulatedEtcd, StepBackend
 from zkbridge import opcodes
 from zkbridge.backend.external.interface import REFUSED_RACE, GuardedWrite
 from zkbridge.commit.external import ExternalCommitter
@@ -46,7 +46,7 @@ class Recorder(StepBackend):
     """A backend that only records the submitted writes."""
 
     def __init__(self) -> None:
-        super().__init__(SharedStore())
+        super().__init__(SimulatedEtcd())
         self.writes: list[GuardedWrite] = []
 
     def reload(self, reason: str) -> None:

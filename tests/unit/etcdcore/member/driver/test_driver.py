@@ -141,16 +141,16 @@ class Harness:
         self.lifecycle: Final = Lifecycle()
         self.lifecycle.move(LifecycleState.SERVING)
         self.driver: Final = Driver(
-            MemberConfig(Path("nowhere")),
-            RawNode(RaftConfig(MemberId(1)), storage, Random(1)),
-            storage,
-            AppliedState(MemoryEngine(), storage),
-            self.lifecycle,
-            self.log,
-            self.peers,
-            self.clock,
-            IdleHost(),
-            1,
+            config=MemberConfig(Path("nowhere")),
+            raft=RawNode(RaftConfig(MemberId(1)), storage, Random(1)),
+            log=storage,
+            state=AppliedState(MemoryEngine(), storage),
+            lifecycle=self.lifecycle,
+            disk=self.log,
+            peers=self.peers,
+            clock=self.clock,
+            host=IdleHost(),
+            nonce=1,
         )
         self.driver.listeners.append(RecordingListener(self.trace))
 
