@@ -77,8 +77,7 @@ class Entry:
 
     @property
     def is_zookeepers_form(self) -> bool:
-        """True if ZooKeeper itself would honor this entry, which depends on whether the key has the prefix
-        `zookeeper.`.
+        """True if ZooKeeper itself would honor this entry, which depends on the presence of the prefix `zookeeper.`.
 
         For example, ZooKeeper reads `skipACL` in a zoo.cfg, but `zookeeper.skipACL` as a system property. zkbridge
         accepts both spellings from both sources.
