@@ -130,7 +130,7 @@ class Ensemble(ABC):
 
     @abstractmethod
     def check_removal(self, member_id: int) -> None:
-        """Raises MembershipRefused if the cluster could not work now without `member_id`. It changes nothing."""
+        """Checks that the cluster would still work if `member_id` were removed now. Raises MembershipRefused if not."""
 
     @abstractmethod
     async def remove_member(self, member_id: int) -> None:

@@ -26,7 +26,9 @@ class EnsembleSettings:
     The server publishes it in the Raft member list, which shows the other servers that this server has started.
     """
     has_roster: bool = False
-    """True if the member list comes from `server.N` lines. Unlike etcd's flags, they do not say if the cluster is new.
+    """True if the members are configured by ZooKeeper's `server.N` lines rather than by etcd-style flags.
+
+    These lines have no equivalent of `--initial-cluster-state`, so the server must find out if the cluster exists.
     """
     is_own_url_guessed: bool = False
     """True if this server's own `server.N` line has a wildcard address, so its peer URL is a guess."""
@@ -39,5 +41,5 @@ class EnsembleSettings:
     peer_crl_file: str = ""
     peer_auto_tls: bool = False
     force_new_cluster: bool = False
-    """Makes this member the only one of its cluster. It keeps all its data."""
+    """If True, removes all other members from the cluster at startup and keeps the data, like etcd's flag."""
     corrupt_check_time_s: int = 0

@@ -20,16 +20,16 @@ from zkbridge.summary import Summary
 REFUSED_NO_SPACE: Final = "no space is left on the disk of the data directory"
 """The reason that the store gives while it refuses writes because its disk is full."""
 REFUSED_FENCE: Final = "fence"
-"""The reason given for a write that failed because the fence key, which names the one server that may write, changed.
+"""The reason given for a write that failed its fencing check: the fence key has changed since this server put it.
 
-Either another server has taken over, or an earlier write of this server failed with `REFUSED_SESSION`.
+Either a new leader has put that key, or this server did so to cancel its writes in flight (see `REFUSED_SESSION`).
 """
 REFUSED_SESSION: Final = "session"
 """The reason given for a write that failed because its session's key no longer exists.
 
-Later writes in flight may depend on the failed write. So the failed transaction puts the fence key, which every write
-requires to be unchanged, and those writes fail with `REFUSED_FENCE`. The revision reported with this reason is the
-fence key's new mod_revision.
+Later writes in flight may depend on the failed write, so they must fail too. Every write requires one key, the fence
+key, to be unchanged. The failed transaction therefore puts that key, and the later writes fail with `REFUSED_FENCE`.
+The revision of that put is reported with this reason.
 """
 
 BRIDGES_MAX: Final = 127
@@ -132,10 +132,11 @@ class StoreStatistics:
 
 @final
 class Fence:
-    """A server's exclusive right to write, as a key (the fence key) and the mod_revision that this key must still have.
+    """A fencing token: a key that this server put when it became the leader, and the mod_revision of that put.
 
-    `value` is the key's value, which names the server. Reuse one object for as long as the right lasts, because the
-    backend caches its compares by object identity.
+    Each write checks that the key still has this mod_revision, so a deposed leader's writes fail. `value` is the key's
+    value, which names the server. Pass the same object with each write, because the store caches the compares by object
+    identity.
     """
 
     __slots__ = ("key", "revision", "value")
@@ -208,9 +209,11 @@ class RevisionSink(ABC):
         """Reports that the store rejected a write, which therefore had no effect.
 
         The embedded store gives one of these reasons (see `external.interface` for the reasons of an external etcd):
-        - `REFUSED_FENCE`: the fence key, which names the one server that may write, has changed. `revision` is 0.
-        - `REFUSED_SESSION`: the session is gone. The transaction put the fence key at `revision`, and this listener has
-          just received that event.
+        - `REFUSED_FENCE`: the write failed its fencing check, for example because a new leader took over. `revision` is
+          0.
+        - `REFUSED_SESSION`: the session is gone. To cancel the later writes in flight, the transaction changed the key
+          that the fencing check compares. `revision` is the revision of that change, which this listener has just
+          received.
         - The text of a store error. Later writes that depend on the rejected write may still have been applied.
         """
 
@@ -234,11 +237,11 @@ class FencedStoreListener(ABC):
 
     @abstractmethod
     def decision_applied(self, revision: int, events: list[StoreEvent], note: bytes) -> None:
-        """Reports a transaction that another server committed as the leader, with the metadata (`note`) that it
-        attached.
+        """Reports a transaction that the leader committed for ZooKeeper, when the leader is another server.
 
-        The `RevisionSink` does not receive this revision. If `events` is empty, the transaction changed nothing, and
-        `revision` is the same as the previous revision.
+        `note` is the leader's description of the request and its changes. This call replaces
+        `RevisionSink.revision_applied` for the transaction. A transaction that changed nothing has no `events` and
+        repeats the previous `revision`.
         """
 
     @abstractmethod
@@ -340,7 +343,10 @@ class Backend(ABC):
         """Restarts the TTL of each lease. Unknown leases are ignored."""
 
     def expiry_delay_ms(self) -> int:
-        """Returns how long to postpone session expiry because a server of the ensemble was recently paused."""
+        """Returns how long to postpone session expiry after a slow Raft log entry has blocked the servers.
+
+        Servers cannot read their clients' pings while they apply such an entry. Normally the result is 0.
+        """
         return 0
 
     def statistics(self) -> StoreStatistics | None:
@@ -356,9 +362,10 @@ class Backend(ABC):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class FencedBackend(Backend):
-    """A store that only one server may write to at a time, and that applies writes in submission order.
+    """A store that accepts writes only from the current leader, and applies them in submission order.
 
-    A server gains that right by putting the fence key, and each of its writes checks that the key is unchanged.
+    Each new leader, or a standalone server, puts a special key, the fence key. Each of its writes checks that this key
+    is unchanged, so a deposed leader's writes fail.
     """
 
     __slots__ = ()
@@ -372,7 +379,7 @@ class FencedBackend(Backend):
     def has_other_members(self) -> bool:
         """Returns True if the Raft cluster has more than one member.
 
-        A sole member cannot be replaced as leader, and need not describe its transactions to other servers.
+        If not, the server can skip work: no other server can become the leader or needs its transactions' metadata.
         """
 
     @abstractmethod
@@ -391,9 +398,10 @@ class FencedBackend(Backend):
 
     @abstractmethod
     def take_over(self, fence_key: bytes, value: bytes, token: WriteToken) -> None:
-        """Claims the sole right to write for this server, by putting `fence_key`.
+        """Puts `fence_key` on behalf of a new leader, which makes the previous leader's remaining writes fail.
 
-        The store reports the put's revision with `token`. Later writes pass that revision in their `Fence`.
+        The listener receives the put's revision together with `token`. This server's later writes check that the key
+        still has that revision.
         """
 
     @abstractmethod
@@ -408,7 +416,10 @@ class FencedBackend(Backend):
     ) -> None:
         """Submits one transaction with the `deletes` and the `puts`, which are triples of key, value and lease.
 
-        The transaction takes effect if the key in `fence` is unchanged and `session_key`, if given, exists. If only the
-        session's key is missing, the transaction puts the fence key instead, which fails all later writes in flight. No
-        key may occur twice. `note` is metadata that the other servers receive with the revision.
+        The transaction takes effect only if both conditions hold:
+        1. The key in `fence` is unchanged, which shows that no other leader has taken over.
+        2. `session_key` exists, or is None.
+
+        If only the second condition fails, the transaction puts the key in `fence`, so that all later writes in flight
+        fail too. No key may occur twice. `note` is metadata that the other servers receive with the revision.
         """

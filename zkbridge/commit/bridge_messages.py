@@ -44,8 +44,9 @@ _UNDER_FENCE: Final = 6
 _CACHED_IDS_MAX: Final = 1_000
 _CACHED_ID_BYTES_MAX: Final = 1_000
 _encoded_ids: Final[dict[tuple[tuple[str, str], ...], bytes]] = {}
-"""A cache of encoded auth ids, since a client sends the same ones with each request. Clients choose their ids, so both
-the number and the size of the entries are bounded.
+"""A cache of encoded auth ids, since a client sends the same ids with each request.
+
+The number and the size of the entries are bounded, because a client can send arbitrary ids.
 """
 
 
@@ -63,9 +64,10 @@ class BridgeMessage:
 @final
 @mypyc_attr(acyclic=True)
 class UnderFence(BridgeMessage):
-    """Announces the period of leadership for which a follower's next requests are meant.
+    """Announces to the leader which period of leadership a follower's next requests are meant for.
 
-    `value` is the latest value of the fence key that the sender has applied. Each new leader puts a unique value there.
+    Each new leader writes a unique value to the store, and `value` is the latest one that the follower has seen. The
+    leader ignores requests meant for another period, because the follower will send them again.
     """
 
     __slots__ = ("value",)
@@ -139,9 +141,9 @@ class AttachSession(SessionMessage):
 @final
 @mypyc_attr(acyclic=True)
 class SessionTouches(BridgeMessage):
-    """A follower's report of the sessions that were active since its last report.
+    """A follower's report to the leader of the sessions that were recently active, so that they do not expire.
 
-    The leader echoes `stamp` in `TouchesAcknowledged`.
+    `stamp` is the follower's time of sending. The leader returns it in its acknowledgement.
     """
 
     __slots__ = ("session_ids", "stamp")

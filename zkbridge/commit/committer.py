@@ -62,15 +62,15 @@ class Committer(ABC):
 
     @abstractmethod
     def add_session_waiter(self, session_id: int, write: PendingWrite) -> bool:
-        """Makes the callback `write` wait for the session's writes in flight. Returns True if no wait is needed.
+        """Lets a request wait until the session's writes in flight have results. Returns True if no wait is needed.
 
-        After a wait, `write` gets `applied`, `plan_again` or `dropped`.
+        Otherwise the callback object `write` is notified when the wait ends.
         """
 
     def discard_planning(self) -> None:
-        """Cleans up after a request was validated but will be passed to neither `submit` nor `confirm`.
+        """Cleans up after a request that was validated but then abandoned, without a write or a checked reply.
 
-        The default does nothing. Only the committer for an external etcd keeps such state: the znodes that were read.
+        The default does nothing. With an external etcd, the record of the znodes that the request read is cleared.
         """
         return
 
@@ -89,7 +89,7 @@ class Committer(ABC):
 
     @abstractmethod
     def plan_refused(self, plan: Plan, reason: str, revision: int) -> None:
-        """Handles a write that the store rejected. The write had no effect, so its request is validated and retried."""
+        """Handles a write that the store rejected. It had no effect, so its request is validated again and retried."""
 
     @abstractmethod
     def plan_dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:

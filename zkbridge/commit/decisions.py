@@ -241,10 +241,11 @@ def encode_note_prefix(member_id: int) -> bytes:
 
 
 def decode_decision(note: bytes, events: Sequence[StoreEvent], keyspace: Keyspace, own_head: bytes) -> Decision:
-    """Decodes the metadata (`note`) of a transaction that produced `events`. Raises DecisionFormatError.
+    """Decodes the leader's description (`note`) of a transaction in the Raft log. Raises DecisionFormatError.
 
-    The metadata begins with `own_head` if this server forwarded the request. Only then does this server reply to the
-    client, so only then are the origin decoded and Stats requested.
+    `events` are the transaction's events, which supply the values that `note` omits. `note` starts with `own_head` if
+    this server forwarded the request and so must reply to the client. Otherwise the parts that only a reply needs are
+    skipped.
     """
     try:
         version, kind = note[0], note[_HEAD_BYTES - 1]

@@ -62,14 +62,18 @@ _CHILDREN_SCANNED_MAX: Final = 100
 _SEQUENCE_DIGITS: Final = 10
 _UNEXPLAINED_LOSS: Final = "a transaction's compares failed, though the watch reported no change of their keys"
 CREATES: Final = frozenset({opcodes.CREATE, opcodes.CREATE2, opcodes.CREATE_CONTAINER, opcodes.CREATE_TTL})
-"""The opcodes that create a znode. Each such request begins with the path, and its first put is the new znode."""
+"""The opcodes that create a znode.
+
+In each such request the first field is the path, and the first put of the transaction is the new znode.
+"""
 
 
 @final
 class Obstacle:
-    """A conflict that delays a new write: the write `plan` is in flight and changes `key`, which the new write uses.
+    """The reason why a new write must wait: an earlier write in flight (`plan`) changes a `key` that the new one needs.
 
-    If `key` is empty, the new write instead waits for all writes of the session that submitted `plan`.
+    An empty `key` means that the new write waits for the earlier writes of its own session, of which `plan` is the
+    last.
     """
 
     __slots__ = ("key", "plan")
@@ -92,10 +96,9 @@ class _Waiter:
 
 @final
 class _ViewCheck(ViewToken):
-    """Holds back a reply that needs no write, while etcd checks that the keys read for the reply are unchanged.
+    """Holds back a reply that needs no write, such as an error, while etcd checks that its data is still current.
 
-    `is_outdated` means that an earlier check failed, and that `guards` holds only the keys that had not changed. If
-    this check passes, the reply is recomputed and sent unchecked, because checks of a busy key might fail forever.
+    etcd compares each key in `guards` with the mod_revision from which the reply was computed.
     """
 
     __slots__ = ("_committer", "_guards", "_is_outdated", "_view", "_write")
@@ -116,6 +119,8 @@ class _ViewCheck(ViewToken):
 
     def view_held(self) -> None:
         if self._is_outdated:
+            # An earlier check failed, and this one covered only the keys that had not changed. The new reply is not
+            # checked again, because checks of a busy key might fail forever.
             self._committer.answer_fresh(self._write)
         else:
             self._write.applied(_NO_PLAN)
@@ -273,10 +278,10 @@ class ExternalCommitter(Committer):
         return self.confirm_codes(write, ())
 
     def confirm_codes(self, write: PendingWrite, codes: Sequence[int]) -> bool:
-        """Returns True if a reply with these error codes may be sent at once. Otherwise has etcd verify it first.
+        """Returns True if a reply with these error codes may be sent at once.
 
-        See `Committer.confirm`. NOT_EMPTY, and NODE_EXISTS for a sequential name, depend on a znode's children, so for
-        these codes etcd also checks that the children are unchanged.
+        Otherwise etcd first checks that the znodes read for the reply are unchanged, and the callback `write` gets the
+        result. For errors that depend on a znode's children, such as NOT_EMPTY, the check covers the children too.
         """
         replica = self._overlay.replica
         paths = self._overlay.take_reads()
@@ -313,10 +318,11 @@ class ExternalCommitter(Committer):
             self._backend.submit(check)
 
     def view_check_failed(self, write: PendingWrite, guards: list[tuple[bytes, int]], view: int) -> None:
-        """Handles etcd's report that a waiting reply was computed from keys that have since changed.
+        """Handles a reply that may be stale, because etcd found that at least one key read for it has changed.
 
-        `guards` holds those keys with their expected mod_revisions, and `view` is the zxid at which the check was sent.
-        The in-memory tree must already have reached the revision at which the check failed.
+        The reply is recomputed once this server knows that all those keys are current in memory. `guards` holds the
+        checked keys with their expected mod_revisions, and `view` is the zxid when the check was sent. Call this method
+        only after the in-memory tree has reached the revision of the failed check.
         """
         unchanged = self._unchanged(guards, view)
         if not unchanged:
@@ -335,9 +341,9 @@ class ExternalCommitter(Committer):
         return False
 
     def answer_fresh(self, write: PendingWrite) -> None:
-        """Recomputes a reply and sends it without asking etcd to verify it.
+        """Recomputes a reply from the in-memory tree and sends it, without asking etcd to verify it.
 
-        The caller ensures that the data for the reply is at least as recent as the request.
+        The caller must know that the znodes involved include every change committed before the request arrived.
         """
         write.refused(_NO_PLAN)
         self._is_fresh = True
@@ -449,10 +455,10 @@ class ExternalCommitter(Committer):
             del self._newest[plan.session_id]
 
     def _wake(self, plan: Plan) -> None:
-        """Retries, in order, the requests that waited for the result of the write `plan`.
+        """Retries, in order, the requests that were waiting because they conflicted with the write `plan`.
 
-        If a retried request writes the contested key, the remaining requests wait for that new write. They stay ahead
-        of requests that arrive later.
+        A retried request may write the same key again. The other requests for that key then wait for this new write,
+        and keep their position in the queue.
         """
         by_key = self._waiters.pop(plan.seq, None)
         if by_key is None:

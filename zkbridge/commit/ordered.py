@@ -48,17 +48,18 @@ from zkbridge.tree.overlay import Overlay
 
 @final
 class TakeOver(WriteToken):
-    """Identifies the transaction with which this server puts the fence key and so gains the sole right to write."""
+    """Identifies a new leader's first transaction, which puts the fence key to make the old leader's writes fail."""
 
     __slots__ = ()
 
 
 @final
 class OrderedCommitter(Committer):
-    """Submits writes to the embedded store in order, and has the requests of rejected writes retried.
+    """Submits writes to the embedded store in order, and retries the requests whose writes are rejected.
 
-    Each write is conditional on the fence key, which names the one server that may write. `is_deposed` means that this
-    server has lost or given up that right. It can then submit nothing until `take_over` succeeds again.
+    Only the leader or a standalone server uses it to write. `take_over` first puts a special key, the fence key, and
+    each write checks that this key is unchanged, so a deposed leader's writes fail. `is_deposed` means that nothing can
+    be submitted until `take_over` succeeds again.
     """
 
     __slots__ = (
@@ -88,8 +89,9 @@ class OrderedCommitter(Committer):
         self._refused: list[Plan] = []
         self._is_overlay_invalid = False
         self._needs_marker = False
-        """True if a change that bypassed this committer, such as an etcd client's write, is in flight, and no empty
-        transaction has been submitted after it yet.
+        """True while an empty transaction still has to be submitted, to find out when an outside change is applied.
+
+        An outside change is an etcd client's write or a lease revocation.
         """
         self._marker: Plan | None = None
         """The empty transaction that was submitted after an etcd client's write or a lease revocation, or None.
@@ -101,16 +103,19 @@ class OrderedCommitter(Committer):
     # Becoming the writer
 
     def take_over(self, fence_value: bytes) -> None:
-        """Claims the sole right to write, by putting the fence key with the unique `fence_value`.
+        """Puts the fence key when this server becomes the leader, which makes the previous leader's writes fail.
 
-        The server calls `fence_taken` once the store has applied that put.
+        `fence_value` must be unique. The server calls `fence_taken` once the store has applied the put.
         """
         self.fence_value = fence_value
         self._needs_marker = False
         self._backend.take_over(self.fence_key, fence_value, self.take_over_token)
 
     def fence_taken(self, token: WriteToken, revision: int) -> bool:
-        """Starts to accept writes and returns True, if `token` identifies the put that `take_over` submitted."""
+        """Starts to accept writes, now that the store has applied the put with which this server took over as leader.
+
+        Returns False, and does nothing, if `token` identifies some other write.
+        """
         if token is not self.take_over_token:
             return False
         self._fence = Fence(self.fence_key, revision, self.fence_value)
@@ -147,7 +152,7 @@ class OrderedCommitter(Committer):
     def revoke_session(self, session_id: int, waiter: PendingWrite) -> None:
         """Ends an open session by revoking its lease, and accepts no writes until the in-memory tree shows the result.
 
-        `waiter` is then notified, unless this server has lost the right to write.
+        `waiter` is then notified, unless this server is no longer the leader.
         """
         self._backend.revoke_lease(session_id)
         self._suspend_planning()

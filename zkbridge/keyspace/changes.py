@@ -82,7 +82,7 @@ class ReplicaLoader:
     """Fills an empty in-memory tree from pages of the store's keys. In key order, parents precede their children.
 
     - `has_format` is True if the schema version key was found. A store that never held a tree has no such key.
-    - `fence_value` is the value of the fence key, which names the last server that had the sole right to write.
+    - `fence_value` is the value that the most recent leader stored to identify itself.
     - `foreign_count` counts the skipped keys that do not belong to the tree, and `foreign_key` is the first of them.
     """
 
@@ -278,10 +278,10 @@ class ForeignRevision:
                 self.counts.remove(change)
 
     def _invalid_reason(self, put: ForeignPut, owners: dict[str, int], deleting: set[str]) -> str:
-        """Returns why applying `put` would make the tree invalid, or "" if the put is valid.
+        """Returns why applying `put` would make the tree invalid, for example a missing parent, or "" if it is valid.
 
-        `owners` maps the paths of this revision's puts accepted so far to their ephemeral owners. `deleting` holds the
-        paths that this revision deletes.
+        The rest of the same revision is taken into account. `owners` maps each path that it has already put to the
+        znode's ephemeralOwner, and `deleting` holds the paths that it deletes.
         """
         path = put.path
         znodes = self._replica.znodes
@@ -366,14 +366,11 @@ def changes_from_events(
 
 
 def unsettled_parents(changes: Sequence[Change], replica: Replica, is_reloaded: bool = False) -> list[str]:
-    """Returns the znodes whose stored pzxid and child counter will be out of date after `changes`.
+    """Returns the paths of the znodes whose stored pzxid and child counter need repair after `changes`.
 
-    Call it before applying the changes. A znode keeps both numbers in a second key, its children key. That key becomes
-    out of date in two cases:
-    1. The znode gained or lost a child without a put of that key, because a lease expired or an etcd client wrote only
-       the child's key.
-    2. The znode got another czxid, which decides whether that key is valid. This case does not apply after a reload of
-       the whole tree (`is_reloaded`), because the children keys were then read too.
+    Call it before applying the changes. Each znode keeps both numbers in a separate key, which zkbridge updates
+    whenever it creates or deletes a child. A lease expiry or an etcd client changes the children without updating that
+    key. `is_reloaded` means that the changes come from a full read of the store.
     """
     settled: set[str] = set()
     deleted: set[str] = set()
@@ -388,6 +385,8 @@ def unsettled_parents(changes: Sequence[Change], replica: Replica, is_reloaded: 
             paths[change.parent] = None
             deleted.discard(change.path)
         elif isinstance(change, RecordSet) and not is_reloaded:
+            # A children key is valid only if its pzxid is not below the znode's czxid, so a new czxid calls for a
+            # repair. A reload needs none, because it has read the children keys too.
             znode = replica.znodes.get(change.path)
             if znode is None or znode.czxid != change.czxid:
                 paths[change.path] = None

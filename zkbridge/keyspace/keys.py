@@ -5,7 +5,7 @@
 <prefix>c<path>             a znode's children key: its count of created children; its mod_revision is the pzxid
 <prefix>s<16 hex digits>    a session
 <prefix>b<1 to 3 digits>    a running server
-<prefix>w                   the fence key, which names the one server that may write to an embedded store
+<prefix>w                   the fence key, which each new leader puts so that a deposed leader's writes fail
 """
 
 from typing import Final, final

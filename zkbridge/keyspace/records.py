@@ -141,8 +141,8 @@ def encode_acl(acl: Acl) -> bytes:
 def encode_children(created_count: int, pzxid: int = 0) -> bytes:
     """Encodes the value of the key that stores how many children were ever created under a znode.
 
-    The znode's pzxid is that key's mod_revision, unless `pzxid` is not 0. As in ZooKeeper, the stored count stops at
-    2**31 - 1, although writes in flight can make `created_count` larger.
+    The znode's pzxid is normally that key's mod_revision. A nonzero `pzxid` is stored in the value and overrides it. As
+    in ZooKeeper, the count is capped at 2**31 - 1.
     """
     value = _TAGGED_INT.pack(0x0D, created_count if created_count <= INT32_MAX else INT32_MAX)
     return value if pzxid == 0 else value + _TAGGED_LONG.pack(0x11, pzxid)

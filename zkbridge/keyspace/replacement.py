@@ -33,11 +33,11 @@ from zkbridge.tree.replica import CONFIG_VERSION, Replica, with_version
 class Replacement:
     """Computes the events that bring the in-memory tree `replica` up to date with a full read of the store.
 
-    Pass the pages of keys to `add` in any order, then call `finish`. The tree must not change meanwhile. Give
-    `key_revisions` if the tree may have missed changes that are older than its zxid. Each key is then compared with its
-    mod_revision in that table, and `finish` rebuilds the table.
+    Pass the pages of keys to `add` in any order, then call `finish`. The tree must not change meanwhile.
 
-    `fence_value` receives the value of the fence key, which names the one server that may write.
+    By default, a key counts as changed if its mod_revision is above the tree's zxid. That test is not enough if the
+    etcd watch has lost an event. In that case pass `key_revisions`, the mod_revision last seen for each key, to compare
+    against instead. `finish` then also updates that table.
     """
 
     __slots__ = ("_changed", "_key_revisions", "_keyspace", "_pairs", "_replica", "_seen", "fence_value")
@@ -50,6 +50,7 @@ class Replacement:
         self._seen: Final[set[bytes]] = set()
         self._changed: Final[list[StoreEvent]] = []
         self.fence_value = b""
+        """The value that the most recent leader stored to identify itself, once `add` has seen its key."""
 
     def add(self, pairs: Sequence[StoreEvent]) -> None:
         """Adds one page of the store's keys, and keeps the keys that changed since the in-memory tree last saw them."""
@@ -116,9 +117,10 @@ class Replacement:
 
 
 def _with_revisions(pair: StoreEvent, path: str) -> bytes:
-    """Re-encodes a znode's value so that it keeps its zxids when it is reported under a later revision.
+    """Re-encodes a znode's value so that its mzxid and czxid do not depend on the revision of the event.
 
-    The result states the mzxid explicitly, and also the czxid if that differs from the key's create_revision.
+    The mzxid is normally the key's mod_revision. But a reload reports all missed changes as events of one later
+    revision, so the real mzxid has to be written into the value.
     """
     record = decode_znode(pair.value)
     is_members = path == CONFIG_PATH and record.version == CONFIG_VERSION

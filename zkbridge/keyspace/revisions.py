@@ -21,7 +21,10 @@ from zkbridge.backend.interface import StoreEvent
 from zkbridge.keyspace.keys import Keyspace
 
 DELETIONS_MAX: Final = 10_000
-"""The maximum number of deleted keys whose deletion revision is remembered. A full table is cleared."""
+"""The maximum number of deleted keys for which the revision of the deletion is remembered.
+
+When the limit is reached, all of them are forgotten.
+"""
 
 
 @final
@@ -44,10 +47,10 @@ class KeyRevisions:
         return self._revisions.get(key, 0)
 
     def may_have_changed(self, key: bytes, revision: int, view: int) -> bool:
-        """Returns True if this server may have seen `key` change since zxid `view`, when its mod_revision was
-        `revision`.
+        """Returns True if `key` may have changed since this server was at the zxid `view`.
 
-        An absent key may have been created and deleted again in the meantime.
+        `revision` is the mod_revision that the key had then, or 0 if it was absent. A key that was absent then and is
+        absent now also counts if it may have been created and deleted in between.
         """
         if self._revisions.get(key, 0) != revision:
             return True

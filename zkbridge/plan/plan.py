@@ -34,8 +34,8 @@ from zkbridge.tree.overlay import OverlayWrite, PendingZnode
 MUST_WAIT: Final = 1
 """Returned instead of an error code if a write request must be retried after the writes in flight are applied.
 
-Either the write must store the revision of a write in flight, which is not known yet, or an earlier request already
-waits for the same znode. The value is positive, so it differs from every ZooKeeper error code.
+For example, a setACL stores the znode's mzxid, which is unknown while a setData of that znode is in flight. Later
+requests for the same znode then wait too. The value is positive, so it differs from every ZooKeeper error code.
 """
 
 _NO_IDS: Final = Credentials()
@@ -148,11 +148,8 @@ NO_DELETES: Final[list[bytes]] = []
 class Plan(OverlayWrite):
     """A validated ZooKeeper write: the puts and deletes for the store, and the changes that they make to the tree.
 
-    - `session_key` is the key that must exist for the transaction to succeed, or None for the server's own writes.
-    - `changed_znodes` and `changed_session` hold the uncommitted state that this write has changed (see
-      `Overlay.record` and `Overlay.settle`).
-    - `seq`, `write`, `guards`, `view` and `waiters` are set and used by `zkbridge.commit`, which submits the write.
-    - `note` is metadata that identifies the request if a follower forwarded it (see `commit.decisions`).
+    The transaction succeeds only if the session's key, `session_key`, still exists. `session_key` is None for the
+    server's own writes, which belong to no session.
     """
 
     __slots__ = (
@@ -190,16 +187,23 @@ class Plan(OverlayWrite):
         self.changed_session = None
         self.results: list[tuple[int, ZnodeChange | None]] | None = None
         self.seq = 0
+        """The write's position among the writes that this server has submitted, or 0 before it is submitted."""
         self.write: PendingWrite = IGNORE_OUTCOME
+        """The callback object that receives this write's result."""
         self.waiters: list[PendingWrite] | None = None
+        """The callback objects of other requests whose replies wait for this write's result."""
         self.guards: list[tuple[bytes, int]] = _NO_GUARDS
+        """With an external etcd, the (key, mod_revision) pairs that the write's transaction compares."""
         self.view = 0
+        """With an external etcd, the zxid of the in-memory tree when the write was submitted."""
         self.note = b""
+        """If a follower forwarded the request, the transaction metadata from which that follower builds the reply."""
 
     def attach_note(self, note: bytes) -> None:
-        """Attaches the transaction metadata from which the follower that forwarded this write builds the reply.
+        """Attaches the metadata for a write that a follower forwarded to the leader.
 
-        The leader sends no reply itself, so this method also turns off computing the reply's Stats.
+        The metadata travels in the Raft log, and the follower builds the client's reply from it. So this method also
+        stops the leader from computing the Stats for a reply.
         """
         self.note = note
         for change in self.changes:

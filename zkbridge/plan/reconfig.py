@@ -133,9 +133,10 @@ def encode_lines(lines: Sequence[ServerLine]) -> bytes:
 
 
 def _without_joining(request: ReconfigRequest, shown: Sequence[ServerLine]) -> list[ServerLine]:
-    """Returns the member list `shown` without the lines that use the address of a server that the request adds.
+    """Returns the member list `shown` without the servers that the request adds, which are matched by peer address.
 
-    That server is already a Raft member by now, so the leader may have added a line for it in the meantime.
+    The leader adds a line to /zookeeper/config for each new Raft member. The Raft membership changes first, so that
+    line may already exist, and would clash with the request's own line.
     """
     joining: set[tuple[str, int]] = set()
     for text in _parts(request.joining_servers, ","):

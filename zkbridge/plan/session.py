@@ -95,9 +95,9 @@ def plan_close_session(session_id: int, overlay: Overlay, context: PlanContext) 
 def plan_settle_parents(paths: Sequence[str], overlay: Overlay, context: PlanContext) -> Plan | int:
     """Returns the write that repairs the stored pzxid and child counter of the znodes in `paths`.
 
-    Both become stale when a lease expiry or an etcd client changes a znode's children (see
-    `keyspace.changes.unsettled_parents`). Deleted znodes are skipped, and NO_NODE is returned if all are deleted.
-    MUST_WAIT is returned if a write in flight changes one of the znodes.
+    The stored numbers become stale when a lease expiry or an etcd client changes a znode's children. Znodes that no
+    longer exist are skipped. Returns NO_NODE if none is left, and MUST_WAIT (retry later) if a write in flight changes
+    one of the znodes.
     """
     replica = overlay.replica
     puts: list[tuple[bytes, bytes, int]] = []

@@ -55,7 +55,7 @@ class AuthRules:
     - `ensemble_names` are the names that the auth scheme `ensemble` accepts. If it is empty, all names are accepted.
       None disables the scheme.
     - `sasl_super_users` are the SASL users that pass every ACL check.
-    - `any_sasl_user` is described in `Credentials`.
+    - `any_sasl_user` is a SASL user name whose permissions apply to every SASL user, or empty for none.
     """
 
     __slots__ = (

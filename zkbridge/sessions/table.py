@@ -145,20 +145,19 @@ class SessionTable:
         self._queue.touch(session, now_ms)
 
     def touch_by_id(self, session_id: int, now_ms: int) -> None:
-        """Restarts the timeout of a session whose client was active on another server.
+        """Restarts a session's timeout after activity that did not arrive on the session's connection to this server.
 
-        Callers also use it as soon as a client asks to resume its session on a new connection, because the write that
-        records the move may be delayed.
+        Examples are activity that another server reports, and a client's request to resume the session.
         """
         session = self._sessions.get(session_id)
         if session is not None:
             self.touch(session, now_ms)
 
     def reset_touch_filter(self, session_ids: Iterable[int]) -> None:
-        """Makes the next request of each of these sessions count as new activity (`touch`).
+        """Ensures that the next request of each of these sessions is recorded as activity and reported to the leader.
 
-        Normally a request skips that call if it would not move the session's deadline on this server. But the leader
-        rounds deadlines to different tick boundaries, so the leader must be notified of the activity anyway.
+        For speed, a request is normally not recorded if it would leave the session's rounded deadline unchanged. But
+        the leader rounds deadlines to different tick boundaries, so the same request may extend the deadline there.
         """
         for session_id in session_ids:
             session = self._sessions.get(session_id)

@@ -23,9 +23,10 @@ AWAITING_MEMBERS: Final = "no leader is known: this server has no data yet, and 
 
 @final
 class BootstrappingEnsemble(EmbeddedEnsemble):
-    """The ensemble of a new server, which reports the configured member list until the server has joined the cluster.
+    """A new server's view of its ensemble, while the server is still waiting to form or join the Raft cluster.
 
-    In `configured`, this server has the provisional member id 0.
+    Until then it reports no leader, and takes the member list from the configuration file (`configured`). Real member
+    ids do not exist yet, so this server appears in that list with the id 0.
     """
 
     __slots__ = ("_configured",)

@@ -101,7 +101,7 @@ class StoreListener(RevisionListener):
 
 @final
 class ForeignWrites(OrderListener):
-    """Notifies the listener of the key ranges that an etcd client's write is about to change."""
+    """Warns the ZooKeeper server that an etcd client has submitted a write, and passes on the affected key ranges."""
 
     __slots__ = ("_listener", "_member")
 

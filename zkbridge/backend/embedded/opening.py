@@ -154,9 +154,10 @@ def _ms_since(started: float) -> int:
 
 
 async def _check_roster(member: Member, roster: "Roster") -> None:
-    """Logs a warning for each `server.N` line that differs from the stored membership.
+    """Logs a warning for each `server.N` line of the configuration that differs from the stored Raft membership.
 
-    Raises ConfigError if the data is a standalone server's, since the other servers would form a second ensemble.
+    Raises ConfigError if the data directory comes from a standalone server but the configuration names other voters.
+    Those servers would otherwise form a separate ensemble without this data.
     """
     from etcdcore import roster_differences
 

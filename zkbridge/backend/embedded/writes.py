@@ -1,7 +1,7 @@
 """Turns the server's writes into conditional transactions of the embedded store, and reports their results.
 
-Only one server may write at a time. That server has put the fence key, and each transaction checks that the key is
-unchanged. A session's write becomes this transaction:
+Only the leader or a standalone server writes. It first puts a special key, the fence key, and each transaction checks
+that this key is unchanged, so a deposed leader's writes fail. A session's write becomes this transaction:
 
     if the fence key is unchanged and the session's key exists:    apply the deletes and puts
     else if the fence key is unchanged:                            put the fence key, which fails all later writes
@@ -39,7 +39,10 @@ A full cache is simply cleared, because an entry is cheap to rebuild.
 
 @final
 class Write(Proposal):
-    """A Raft proposal for one of the server's writes. It reports its result to the server, identified by `token`."""
+    """The Raft proposal for one ZooKeeper write. It passes the write's result to the server's listener.
+
+    `token` is the handle by which the listener recognizes the write.
+    """
 
     __slots__ = ("fence_key", "token", "writes")
 
@@ -67,9 +70,10 @@ class Write(Proposal):
 
 @final
 class FencedWrites:
-    """Submits writes as transactions that succeed only while this server has the sole right to write.
+    """Submits writes as conditional transactions, and reports each result to the listener `sink`.
 
-    It reports each result to `sink`.
+    Each new leader puts a special key, the fence key. A transaction succeeds only if that key is unchanged since this
+    server put it, so a deposed leader's writes fail.
     """
 
     __slots__ = (
@@ -121,11 +125,7 @@ class FencedWrites:
         self._member.submit(command, Write(self, fence.key, token), leader_only=True)
 
     def failed(self, write: Write, result: object) -> None:
-        """Reports a write whose compares failed, or that the store rejected with an error.
-
-        If the write's session is gone, the transaction has put the fence key to fail all later writes. This method then
-        reads that key, to report the put as an event. The case is rare, so the extra read costs little.
-        """
+        """Reports to the server that a write has failed: its compares did not hold, or the store returned an error."""
         if isinstance(result, CoreError):
             self.sink.write_refused(write.token, result.text, 0)
             return
@@ -134,6 +134,8 @@ class FencedWrites:
         if not (isinstance(nested, TxnResult) and nested.succeeded):
             self.sink.write_refused(write.token, REFUSED_FENCE, 0)
             return
+        # The session is gone, so the transaction has put the fence key to fail all later writes. The server needs that
+        # put as an event. The case is rare, so the extra read costs little.
         fence = self._member.range(Range(write.fence_key))
         assert not isinstance(fence, CoreError) and fence.kvs, "the fence key was put a moment ago"
         kv = fence.kvs[0]

@@ -76,7 +76,10 @@ class EventList(SeenEvents):
 
 @final
 class Arrivals:
-    """Queues etcd revisions and delivers them in order to the listener `sink`. `delivered` is the latest delivered."""
+    """Queues etcd revisions and delivers them in order to the listener `sink`, which updates the in-memory tree.
+
+    `delivered` is the last revision that the listener has received.
+    """
 
     def __init__(self, sink: RevisionSink, revision: int) -> None:
         self._sink: Final = sink
@@ -96,13 +99,17 @@ class Arrivals:
         self._undecided.update(keys)
 
     def decided(self, keys: Iterable[bytes]) -> None:
-        """Records that the writes to these keys are no longer in flight. For an applied write, call `made` first."""
+        """Records that the transaction which writes these keys is no longer in flight.
+
+        Watch events for the keys are then no longer held back. So if the transaction succeeded, call `made` first, or
+        its events would be mistaken for another server's write.
+        """
         self._undecided.difference_update(keys)
 
     def made(self, revision: int, tokens: list[WriteToken]) -> bool:
-        """Records that etcd applied this server's writes `tokens` at `revision`.
+        """Records that etcd applied this server's own writes, identified by `tokens`, at `revision`.
 
-        Returns False if delivery has already passed that revision. `was_skipped` then gives the cause.
+        Returns False if that is too late, because the in-memory tree has already reached `revision`.
         """
         if revision <= self.delivered:
             return False
@@ -110,9 +117,10 @@ class Arrivals:
         return True
 
     def was_skipped(self, revision: int) -> bool:
-        """Explains why delivery passed the revision of one of this server's own writes.
+        """Returns True if the etcd watch failed to report `revision`, at which this server made a write.
 
-        Returns True if the etcd watch skipped the revision, and False if a reload of the tree already included it.
+        Call it when the in-memory tree has reached that revision without the write being reported. False means the
+        harmless cause: the tree was reloaded from etcd at that revision or a later one.
         """
         return revision > self._loaded_revision
 
@@ -122,9 +130,9 @@ class Arrivals:
             self._seen.append((revision, events))
 
     def lose_history(self) -> None:
-        """Stops delivering revisions until the tree is reloaded (`replaced`), because the watch has missed revisions.
+        """Records that the etcd watch has missed revisions, and stops delivering any until the tree is reloaded.
 
-        This keeps the in-memory tree from getting ahead of the state that is being reloaded.
+        Otherwise the in-memory tree could become newer than the data that the reload is reading.
         """
         self._has_history = False
 
@@ -136,7 +144,7 @@ class Arrivals:
     # Output
 
     def wait(self, revision: int, waiter: RevisionWaiter) -> None:
-        """Registers a callback that `deliver` calls once `revision` has been delivered."""
+        """Registers a callback to run once this server has applied `revision` to its in-memory tree."""
         self._waiter_count += 1
         heappush(self._waiters, (revision, self._waiter_count, waiter))
 
@@ -150,7 +158,7 @@ class Arrivals:
 
     @property
     def shown(self) -> int:
-        """The highest revision that is queued or delivered."""
+        """The highest etcd revision that this server has received, whether already applied or still queued."""
         return self._seen[-1][0] if self._seen else self.delivered
 
     def deliver(self) -> None:
@@ -189,9 +197,10 @@ class Arrivals:
         return True
 
     def replaced(self, revision: int) -> list[WriteToken]:
-        """Resumes delivering revisions after the tree was reloaded at `revision`.
+        """Resumes delivering revisions after the in-memory tree was reloaded from etcd at `revision`.
 
-        Returns this server's applied writes that were not reported yet and that the reloaded tree already includes.
+        Returns this server's own writes that etcd applied at or before `revision` and whose results are still
+        unreported. Their revisions will never be delivered, so the caller must report these writes.
         """
         self._seen.clear()
         undelivered: list[WriteToken] = []

@@ -30,7 +30,7 @@ Chain = list[GuardedWrite]
 def operation_count(write: GuardedWrite) -> int:
     """Returns how many operations a write counts toward etcd's `--max-txn-ops`.
 
-    The count includes one operation for the session's next write, which may be nested in this write's transaction.
+    One operation is reserved for a nested transaction, because the session's next write may be nested in this one.
     """
     return max(len(write.guards), len(write.puts) + len(write.deletes) + 1)
 

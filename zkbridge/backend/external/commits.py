@@ -35,9 +35,10 @@ A higher limit would spread the writes over more transactions, and etcd's cost g
 """
 TRANSACTIONS_UNMERGED_MAX: Final = 64
 NESTED_AFTER_LOSS: Final = 100
-"""After a conflict, how many transactions nest each session's writes from the start, as conflicts come in bursts.
+"""The number of transactions that use the nested encoding after a write conflict, since conflicts come in bursts.
 
-Nesting costs etcd more, but lets a session's earlier writes succeed when a later write fails.
+Normally a session's writes in one transaction succeed or fail together, and a failed group is resent nested. Nesting
+each write inside the previous one costs etcd more, but lets the writes before a conflict succeed at once.
 """
 WRITE_DEADLINE_S: Final = 10.0
 """How long a write is retried. ZooKeeper's followers wait equally long for their leader (syncLimit)."""
@@ -66,8 +67,9 @@ may make several changes to users and roles in a row.
 class Commits:
     """Sends the writes queued in `outbox` to etcd, and passes etcd's responses back to `outbox`.
 
-    Each transaction runs as a task in `group`. After each response this class calls `check_progress`, because a write's
-    result may have to wait until the etcd watch reports a certain revision.
+    Each transaction runs as a task in `group`. A write's result cannot always be reported until the etcd watch has
+    caught up. So after each response this class calls `check_progress`, which requests a progress notification if
+    needed.
     """
 
     def __init__(
@@ -190,10 +192,11 @@ class Commits:
         return [count == 1 or not (head.puts or head.deletes) for head, count in zip(heads, counts, strict=True)]
 
     async def _settle(self, chains: list[Chain], answer: bytes, is_flat: bool) -> None:
-        """Records the results in etcd's response to a transaction.
+        """Decodes etcd's response to a transaction, and records the result of each write.
 
-        If several writes of one session failed together (`is_flat`), sends them again as nested transactions, so that
-        the writes before the conflicting write can succeed.
+        Each item of `chains` is one session's writes. If `is_flat`, they were sent as an all-or-nothing group, so one
+        conflict fails them all. A failed group is sent again as nested transactions, which lets the writes before the
+        conflict succeed.
         """
         revision, counts = read_results(chains, answer, is_flat)
         again: list[Chain] = []

@@ -85,8 +85,8 @@ class Endpoints(EndpointCheck):
     def explain(self, error: EtcdError | None) -> str:
         """Returns a message that says why etcd is unavailable.
 
-        If an endpoint is connected, the message gives `error`, which is the last call's error or None after a timeout.
-        Otherwise the message lists each endpoint's problem.
+        `error` is the error of the last call to etcd, or None if that call timed out. If no endpoint is connected, the
+        message lists each endpoint's problem instead.
         """
         if self._chosen or not self._names:
             is_timeout = error is None or error.code == _DEADLINE_EXCEEDED

@@ -53,12 +53,8 @@ class ViewToken(WriteToken):
 class GuardedWrite:
     """A write that etcd applies only if each key in `guards` still has the given mod_revision.
 
-    - With a `ViewToken` and no puts or deletes, it is a read-only check of `guards`.
-    - Writes with the same `lane`, normally a session id, stay in order. Writes with lane 0 are unordered.
-    - `order` is the submission number, which the backend assigns.
-    - `ends_lease`, if not 0, is a lease to revoke after the write. This closes a session that has too many keys for one
-      transaction. The write counts as applied once the lease's keys are deleted, and the server receives both revisions
-      as events.
+    A write without puts and deletes only checks those keys. Writes with the same `lane`, normally the session id, are
+    applied in order. Writes with lane 0 are unordered.
     """
 
     __slots__ = ("deletes", "ends_lease", "guards", "is_doubtful", "lane", "order", "puts", "token")
@@ -78,7 +74,13 @@ class GuardedWrite:
         self.lane: Final = lane
         self.token: Final = token
         self.ends_lease: Final = ends_lease
+        """A lease to revoke after the write, or 0. This closes a session that has too many keys for one transaction.
+
+        The write then counts as applied only once the lease's keys are deleted. The server receives both the write and
+        the deletions as watch events.
+        """
         self.order = 0
+        """The write's position among all submitted writes, which the store assigns."""
         self.is_doubtful = False
 
     def mark_submitted(self, order: int) -> None:

@@ -29,7 +29,7 @@ from zkbridge.backend.interface import RevisionSink, WriteToken
 
 @final
 class _Lost(RevisionWaiter):
-    """Waits to report that etcd refused some writes, until this server has applied the conflicting revision."""
+    """Delays reporting a write conflict until this server has applied the conflicting change, so a retry sees it."""
 
     __slots__ = ("_outbox", "_writes")
 
@@ -153,9 +153,10 @@ class Outbox:
         return ending
 
     def overtaken(self, tokens: Sequence[WriteToken]) -> None:
-        """Reports an unknown outcome for applied writes whose revision the in-memory tree has already passed.
+        """Reports an unknown outcome for writes that etcd applied, but whose replies can no longer be built.
 
-        The replies to such writes can no longer be computed, for example after the tree was reloaded.
+        A reply is built from the in-memory tree at the write's revision. The tree may already be past that revision,
+        for example because it was reloaded.
         """
         for token in tokens:
             self._sink.write_dropped(token, "the tree was reloaded", had_no_effect=False)
@@ -169,10 +170,11 @@ class Outbox:
         self._arrivals.deliver()
 
     def failed(self, chain: Chain, reason: str, is_refused: bool) -> None:
-        """Reports failure for one session's writes, which etcd rejected (`is_refused`) or did not respond to.
+        """Reports that one session's writes failed: etcd rejected them (`is_refused`) or did not respond.
 
-        Without a response the outcome counts as unknown, even if the writes were never sent. Otherwise the client's
-        next write would be applied without these writes as soon as etcd recovers (invariant 4).
+        If etcd did not respond, their outcome is reported as unknown, and the session's queued writes are not sent.
+        This holds even if the request never reached etcd. It keeps a client's later write from being applied without
+        the earlier ones (invariant 4).
         """
         self._busy.discard(chain[0].lane)
         if chain[0].is_doubtful or not is_refused:
@@ -209,11 +211,12 @@ class Outbox:
             self._sink.write_refused(token, REFUSED_RACE, revision)
 
     def _refuse_behind(self, writes: Chain, revision: int) -> None:
-        """Reports the writes that were queued behind a failed write as refused, the newest write first.
+        """Reports the writes that were queued behind a failed write as refused, so that their requests are retried.
 
-        With this order, all later requests are ready to be retried by the time that the oldest request is retried.
-        Read-only checks (`ViewToken`) are unordered, so `writes` never includes any.
+        The newest write is reported first. A session retries in order, so all its requests are then ready when the
+        oldest one starts.
         """
+        # Read-only checks (`ViewToken`) are unordered, so none is ever queued behind a write.
         for write in reversed(writes):
             self._sink.write_refused(write.token, REFUSED_BEHIND, revision)
 
@@ -236,7 +239,10 @@ class Outbox:
             self._arrivals.wait(revision, _Lost(self, lost))
 
     def _drop_undecided(self, writes: Chain, reason: str) -> None:
-        """Reports an unknown outcome for these writes, and refuses the writes that their session has queued since."""
+        """Reports that these writes of one session may or may not have been applied.
+
+        The session's later writes, which are still queued, are reported as refused and are not sent.
+        """
         self._drop(writes, reason, had_no_effect=False)
         lane = writes[0].lane
         if lane:  # invariant 4

@@ -87,11 +87,11 @@ class RevisionWatch:
                 self._watch_scope.reschedule(0)
 
     async def serve(self) -> None:
-        """Runs the etcd watch, and reloads the tree whenever the watch has missed revisions.
+        """Runs the etcd watch, and reloads the in-memory tree whenever the watch has missed revisions.
 
-        After a broken connection the etcd client resumes the watch, unless the next revision was compacted. If etcd
-        rejects the watch, for example after a password change, reads fail too, and this server refuses ZooKeeper
-        clients until the cause is fixed.
+        The etcd client library resumes the watch after a broken connection. If etcd rejects the watch, for example
+        after a password change, this method keeps retrying. Reads from etcd then fail too, so the server refuses
+        ZooKeeper clients meanwhile.
         """
         while True:
             if not self._arrivals.has_history:
