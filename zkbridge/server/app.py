@@ -53,7 +53,8 @@ GARBAGE_THRESHOLDS: Final = (50_000, 20, 1000)
 class Bridge:
     """One ZooKeeper server with its client ports and monitoring ports.
 
-    `mode` connects the server to its store: standalone, as part of an ensemble, or on an external etcd.
+    `mode` connects the server to the store that holds its data: a standalone store, a store that the ensemble
+    replicates, or an external etcd.
     """
 
     def __init__(self, mode: Mode) -> None:

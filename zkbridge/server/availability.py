@@ -10,9 +10,9 @@ STARTING: Final = "the tree is not loaded yet"
 
 @final
 class Availability:
-    """The reasons for which the server currently refuses clients. Both are empty while all clients are served.
+    """Records why the server currently refuses clients. Each of the two reasons is a text, and is empty if unused.
 
-    - While `reason` is set, all clients are refused, except read-only clients if `is_read_only` is set.
+    - While `reason` is set, all clients are refused. If `is_read_only` is set too, read-only clients are still served.
     - While `new_connections_reason` is set, only connect requests are refused. Connected clients are still served.
     """
 

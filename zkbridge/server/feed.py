@@ -68,7 +68,10 @@ class RevisionFeed(RevisionSink):
         self._awaited_sequence = 0
 
     def key_revisions(self) -> KeyRevisions | None:
-        """Returns the table in which loading the tree must record each key's revision, or None if none is needed."""
+        """Returns the table for the latest revision of each etcd key, which the caller fills while it loads the tree.
+
+        Returns None unless the store is an external etcd, since no other store needs the table.
+        """
         return None
 
     def restart_load(self) -> None:
@@ -78,7 +81,8 @@ class RevisionFeed(RevisionSink):
     def loaded(self, fence_value: bytes) -> None:
         """Processes the store's notifications that were buffered while the tree was being loaded.
 
-        `fence_value` is the loaded value of the fence key, which names the one server that may write.
+        `fence_value` is the value that the load found in the fence key, the etcd key to which each new leader writes
+        its id.
         """
         self._fence_seen(fence_value)
         held, self.held = self.held, None
@@ -130,20 +134,30 @@ class RevisionFeed(RevisionSink):
         self._parents.add(unsettled)
 
     def _accept_events(self, revision: int, events: list[StoreEvent], anomalies: list[str]) -> bool:
-        """Returns whether the revision may be applied. `anomalies` describes the events that contradict the tree."""
+        """Returns whether the revision may be applied to the in-memory tree. The base class accepts every revision.
+
+        `anomalies` has a message for each event that contradicts the tree, which can mean that earlier events were
+        lost.
+        """
         return True
 
     def _fence_applied(self, token: WriteToken, revision: int) -> None:
-        """Called when this server's write of the fence key is applied. That key names the one server that may write."""
+        """Called when this server, as a new leader, has stored its id in the fence key and so can start writing."""
 
     def _fence_seen(self, value: bytes) -> None:
-        """Called when the fence key, which names the one server that may write, is loaded or changed by others."""
+        """Called with the value of the fence key, the etcd key to which each new leader writes its id.
+
+        The call comes after the tree is loaded, and whenever another server or an etcd client changes the key.
+        """
 
     def _tree_replaced(self, fence_value: bytes) -> None:
         """Called after the in-memory tree has skipped revisions and was replaced with the store's current state."""
 
     def state_read(self, pairs: list[StoreEvent]) -> None:
-        """Collects one page of the store's current keys, which replace the tree because revisions were skipped."""
+        """Collects one page of the store's keys and values, from which the in-memory tree will be rebuilt.
+
+        The store sends its whole state when this server has missed revisions, for example after a Raft snapshot.
+        """
         if self.held is not None:
             self.held.append(partial(self.state_read, pairs))
             return
@@ -152,9 +166,9 @@ class RevisionFeed(RevisionSink):
         self._replacement.add(pairs)
 
     def state_replaced(self, revision: int) -> None:
-        """Replaces the in-memory tree with the keys that `state_read` collected, and fires watches for the changes.
+        """Replaces the in-memory tree with the keys that `state_read` collected, and fires watches for the differences.
 
-        A change that was undone within the skipped revisions fires no watch.
+        Only the old and the new tree are compared. So a znode that was created and deleted in between fires no watch.
         """
         if self.held is not None:
             self.held.append(partial(self.state_replaced, revision))

@@ -10,7 +10,7 @@ _WITH_SERVER_LINES: Final = {
     "--initial-advertise-peer-urls": "this server's server.N line",
     "--initial-cluster": "the list of server.N lines",
 }
-"""Maps etcd's peer flags to the text that an error shows if the peers are configured by a zoo.cfg's server.N lines."""
+"""Replacements for etcd's peer flags in error messages. They apply if a zoo.cfg's server.N lines define the peers."""
 
 
 def with_own_flags(text: str, has_server_lines: bool) -> str:

@@ -1,13 +1,13 @@
 """The base class of the three ways to run a server (the modes). Only `app.open_mode` tests which mode is configured.
 
-| mode | store | which server writes | how a session is closed |
+| mode | store | which server writes | a session with very many ephemerals is closed |
 |---|---|---|---|
 | `standalone` | embedded, one member | the only server | by one transaction |
-| `ensemble` | embedded, replicated | the leader; followers forward | by one transaction, or a lease revocation if large
-|
-| `external` | an etcd cluster | every server | by one transaction, or several if large |
+| `ensemble` | embedded, replicated | the leader; followers forward | by revoking its etcd lease |
+| `external` | an etcd cluster | every server | by several transactions |
 
-The first two modes commit writes with `OrderedCommitter`, and the third with `ExternalCommitter`.
+Every other session is closed by one transaction. The first two modes commit writes with `OrderedCommitter`, and the
+third with `ExternalCommitter`.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ Tasks = dict[str, Callable[[], Coroutine[None, None, None]]]
 def new_expirer(
     state: ServerState, backend: Backend, committer: Committer, overlay: Overlay, policy: ClosePolicy
 ) -> SessionExpirer:
-    """Creates the object that expires sessions. A subclass of `Mode` needs it before calling the base constructor."""
+    """Creates the object that expires sessions. Each subclass of `Mode` passes the result to the base constructor."""
     return SessionExpirer(
         backend=backend,
         committer=committer,
@@ -66,11 +66,13 @@ def new_expirer(
 
 
 class Mode(ABC):
-    """The objects that connect a server's clients to its store. Subclasses: standalone, ensemble, external etcd.
+    """The base class that connects a server to its kind of store: standalone, ensemble or external etcd.
 
-    A subclass builds the objects that write to its store, and passes them to this constructor, which builds the common
-    objects. Then the subclass sets `role`, which decides when the server may write, and `feed`, which applies the
-    store's revisions.
+    A subclass builds the objects that write to its store, and passes them to this constructor. The constructor builds
+    the objects that all servers need. Afterwards the subclass sets two attributes:
+
+    - `role` starts and stops this server's writing, for example when the Raft leader changes.
+    - `feed` applies the store's revisions to the in-memory tree.
     """
 
     listens_before_start: ClassVar[bool] = False
@@ -170,7 +172,11 @@ class Mode(ABC):
         return {"session tracker": self.tracker.serve, "session expiry": self.serve_expiry, "reaper": self.reaper.serve}
 
     async def serve_expiry(self) -> None:
-        """Expires sessions and stores outdated pzxids twice a tick, while this server may write to the store."""
+        """Twice a tick, expires sessions and repairs the pzxids that are out of date in the store.
+
+        A parent's pzxid is out of date after a lease revocation has deleted an ephemeral child. In an ensemble, only
+        the leader does this work.
+        """
         pause_s = self.state.config.tick_time_ms / 2000
         while True:
             await asyncio.sleep(pause_s)
@@ -179,7 +185,7 @@ class Mode(ABC):
                 self.parents.repair()
 
     def quorum_status(self) -> QuorumStatus | None:
-        """Returns the ensemble's status for monitoring, or None if the server presents itself as standalone."""
+        """Returns the ensemble's status for monitoring, or None if monitoring shows this server as standalone."""
         return None
 
     async def drain(self, timeout_s: float) -> None:

@@ -20,7 +20,10 @@ class PlanRules:
         self.any_sasl_user: Final = any_sasl_user
 
     def apply_sasl_rule(self, forwarded: Credentials) -> Credentials:
-        """Returns the credentials of a forwarded request with this server's `any_sasl_user` setting applied."""
+        """Returns the credentials of a request that another server forwarded, with `any_sasl_user` filled in.
+
+        `any_sasl_user` is a server setting, so the value comes from this server's configuration, not from the request.
+        """
         if not self.any_sasl_user:
             return forwarded
         return Credentials(forwarded.added, forwarded.is_super, self.any_sasl_user)

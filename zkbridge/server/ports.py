@@ -116,9 +116,9 @@ def _unavailable(host: str, port: int, remedy: str, error: OSError) -> OSError:
 
 
 def _connections_max(configured: int) -> int:
-    """Increases the process's file descriptor limit as far as allowed, and returns the limit on connections.
+    """Increases the process's file descriptor limit as far as allowed, and returns how many clients may connect.
 
-    The result is at most `configured`, unless `configured` is 0.
+    `configured` is the operator's limit on connections, or 0 for none. The result is lower if descriptors are scarce.
     """
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft < hard:

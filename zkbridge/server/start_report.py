@@ -22,8 +22,8 @@ class WaitReport(NamedTuple):
 def report_wait(is_out_of_space: bool, unavailable_reason: str, is_catching_up: bool = False) -> WaitReport:
     """Returns the log line that explains why startup has been waiting for the store for some seconds.
 
-    The level is `error` only if a write has failed, since any other wait may end by itself. `unavailable_reason`
-    explains why the store's other members cannot be reached. It is empty if they can.
+    `unavailable_reason` explains why the store's other members cannot be reached, and is empty if they can. Only a full
+    disk is logged as an error, since any other wait may end by itself.
     """
     if unavailable_reason:
         return WaitReport("warning", "store_unreachable", unavailable_reason, REMEDY_UNREACHABLE)

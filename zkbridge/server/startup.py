@@ -1,4 +1,4 @@
-"""Starts a server: waits for the store, loads the tree, and waits until this server may write or knows the leader."""
+"""Starts a server: waits for the store, loads the tree, and waits until writes can be submitted or forwarded."""
 
 from __future__ import annotations
 

@@ -116,8 +116,8 @@ class Namespaces:
 class ServerStatistics:
     """The counters and summaries of one server.
 
-    A latency is the time in milliseconds from reading a request to queueing its reply. Counts that Prometheus shows
-    never decrease; `reset` only records the point from which `mntr` counts.
+    A latency is the time in milliseconds from reading a request to queueing its reply. A Prometheus counter must never
+    decrease. So `srst` does not clear such a counter, but records its value, and `mntr` shows the increase since then.
     """
 
     __slots__ = (

@@ -135,7 +135,10 @@ class Connection(Watcher, SessionHolder):
         self._is_done_reading = False
         self._is_connect_answered = False
         self.is_output_paused = False
-        """Whether no replies are built for now, because the socket's buffer is full or other clients go first."""
+        """True while the server builds no replies for this client.
+
+        Either the socket's send buffer is full, or the server has postponed this client in order to serve others.
+        """
         self.is_read_only = False
         self.is_secure: Final = is_secure
         self._is_throttled = False
@@ -231,9 +234,10 @@ class Connection(Watcher, SessionHolder):
         self._flush_and_throttle()
 
     def _pass_on(self, frames: list[bytes], cost: int) -> None:
-        """Passes frames to the listener: at once if `cost` is small, otherwise through the backlog (invariant 4).
+        """Passes received frames to the listener, which handles the requests. Raises ProtocolError.
 
-        Raises ProtocolError.
+        `cost` estimates the work, in bytes. If it exceeds `STEP_COST`, the frames are queued and passed on in smaller
+        batches, so that other clients can be served in between. Frames never overtake queued frames.
         """
         if self._backlog is not None:
             self._backlog.extend(frames)
@@ -276,7 +280,10 @@ class Connection(Watcher, SessionHolder):
             self._stream.take_frames()
 
     def _flush_and_throttle(self) -> None:
-        """Sends the replies and watch events that the input caused. Stops reading if too many requests are waiting."""
+        """Sends the replies and watch events that this client's latest requests produced.
+
+        Also stops reading the socket if too many requests are unanswered.
+        """
         if self._dirty:
             self._listener.flush_dirty()
         if self.output:

@@ -104,7 +104,10 @@ class Pending:
         self.is_ready = False
 
     def mark_unplanned(self) -> None:
-        """Marks the write as not submitted to the store yet. Call `Pipeline.plan_later`, which keeps a count."""
+        """Marks the write as not yet submitted to the store.
+
+        Do not call this method directly. Call `Pipeline.plan_later`, which also counts the connection's waiting writes.
+        """
         self.kind = UNPLANNED
 
     def await_key(self, key: bytes) -> None:
@@ -129,12 +132,16 @@ class Pending:
         self.body = body
 
     def mark_ready(self, body: bytes) -> None:
-        """Stores the reply. The reply is sent after those to earlier requests, unless `hold` delays it."""
+        """Stores the reply and marks it as ready to send, unless `hold` has delayed the reply."""
         self.body = body
         self.is_ready = not self.is_held
 
     def hold(self) -> None:
-        """Delays the reply until `release` is called, for a request that has more to do after its write is applied."""
+        """Delays the reply until `release` is called, even if the write is applied earlier.
+
+        A reconfig that removes this server needs the delay: the server leaves the cluster after the write, and only
+        then answers.
+        """
         self.is_held = True
 
     def release(self) -> None:
@@ -143,9 +150,10 @@ class Pending:
         self.is_ready = True
 
     def mark_refused(self, code: int, body: bytes, *, is_ready: bool) -> None:
-        """Stores the reply to a request that changes nothing, usually an error.
+        """Stores the reply to a request that changes nothing. The reply is usually an error.
 
-        `is_ready` is False if the reply is valid only once the writes in flight have succeeded.
+        Pass `is_ready=False` if the reply is correct only provided that the writes in flight succeed. An example is
+        NodeExists for a znode that is still being created.
         """
         self.kind = REFUSED
         self.code = code
@@ -155,11 +163,13 @@ class Pending:
 
 @final
 class Intake:
-    """Tracks the whole server's unanswered requests, for throttling as in ZooKeeper's `shouldThrottle`.
+    """Decides when the server as a whole throttles its clients, like ZooKeeper's `shouldThrottle`.
 
-    While `is_full` is true, the server reads only the connections that have no unanswered request. `requests_max`
-    limits only the writes in flight, so that a client which does not read its replies cannot slow down the other
-    clients.
+    The server is full if more than `requests_max` writes are in flight, or if the unanswered requests take too much
+    memory. A full server reads only the connections that have no unanswered request.
+
+    Queued reads do not count towards `requests_max`. Otherwise one client that does not read its replies could slow
+    down all the others.
     """
 
     __slots__ = ("_committer", "_requests_max", "held_bytes")
@@ -234,10 +244,10 @@ class Pipeline:
         self.unplanned_count -= 1
 
     def complete_earlier_syncs(self, decided: Pending) -> None:
-        """Marks the sync requests that are queued ahead of the finished write `decided` as ready to be answered.
+        """Marks the syncs that are queued ahead of the finished write `decided` as ready to be answered.
 
-        The write was submitted after those requests. So the in-memory tree now has everything that was committed when
-        they arrived.
+        A sync waits until this server has applied everything that was committed when the sync arrived. The write was
+        submitted after the sync arrived, so the write's result shows that this point is reached.
         """
         entries = self.entries
         if entries and entries[0].kind == BARRIER:
@@ -283,7 +293,11 @@ class Pipeline:
         return count >= PENDING_REQUESTS_MAX or self.held_bytes > HELD_BYTES_MAX or self._intake.is_full
 
     def may_resume_reading(self) -> bool:
-        """Returns whether a paused socket may be read again. The connection's limits are halved to avoid flapping."""
+        """Returns whether so few requests are unanswered that the server may read the paused socket again.
+
+        The connection has to fall to half the limits that paused it, so that reading does not stop and start
+        constantly.
+        """
         count = len(self.entries)
         if not count:
             return True  # invariant 2

@@ -39,7 +39,7 @@ class OpenConnections:
         return host_count
 
     def remove(self, client: Connection) -> bool:
-        """Removes a connection, and adds its traffic to the server's totals. Returns False for an unknown one."""
+        """Removes a connection, and adds its traffic to the server's totals. Returns False if it was not registered."""
         if client not in self.clients:
             return False
         del self.clients[client]

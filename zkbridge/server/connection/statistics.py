@@ -12,7 +12,8 @@ NO_OPCODE: Final = 0
 class ConnectionCounts:
     """One connection's traffic, latencies and last operation.
 
-    A latency is the time in milliseconds from reading a request to queueing its reply. `last_response_ms` is monotonic.
+    A latency is the time in milliseconds from reading a request to queueing its reply. `last_response_ms` is a reading
+    of the monotonic clock, not a Unix time.
     """
 
     __slots__ = (
@@ -64,7 +65,7 @@ class ConnectionCounts:
         self.record_latency(latency_ms)
 
     def record_latency(self, latency_ms: int) -> None:
-        """Records the latency of one request, or of a batch of fast reads."""
+        """Records one latency sample. A batch of reads that were answered together counts as one sample."""
         self.last_latency_ms = latency_ms
         self.latency_total_ms += latency_ms
         if latency_ms > self.latency_max_ms:

@@ -1,6 +1,7 @@
 """Receives the revisions and notifications of the embedded store.
 
-The module also reports changes of the fence key, which names the one server that may write, to `FencedRole`.
+Each new leader writes its id to a special etcd key, the fence key. This module also reports changes of that key to
+`FencedRole`, which starts and stops this server's writing.
 """
 
 from __future__ import annotations
@@ -28,10 +29,10 @@ REMEDY_NO_SPACE: Final = "free some space: writes and new sessions then resume a
 
 
 class EmbeddedFeed(RevisionFeed):
-    """Applies the embedded store's revisions to the in-memory tree, and reports changes of the fence key to `role`.
+    """Applies the embedded store's revisions to the in-memory tree.
 
-    The fence key names the one server that may write. The store identifies each write of this server by a token: a
-    `Plan` for a change of the tree, and any other object for a write of the fence key.
+    Each new leader writes its id to a special etcd key, the fence key. This class reports changes of that key to
+    `role`, which starts and stops this server's writing.
     """
 
     def __init__(
@@ -52,6 +53,7 @@ class EmbeddedFeed(RevisionFeed):
         self._role.fence_seen(value)
 
     def write_refused(self, token: WriteToken, reason: str, revision: int) -> None:
+        # A write's token is a `Plan` for a change of the tree, and any other object for a write of the fence key.
         if not isinstance(token, Plan):
             self._role.fence_dropped()
             return
@@ -74,7 +76,7 @@ class EmbeddedFeed(RevisionFeed):
 
 
 class EmbeddedStoreListener(FencedStoreListener):
-    """Handles the embedded store's notifications: writes by etcd clients, expired leases, and refusal of writes."""
+    """Handles the embedded store's notifications: etcd clients' writes, expired leases, and a full or failed store."""
 
     def __init__(
         self,

@@ -11,7 +11,10 @@ from zkbridge.server.writer.role import FencedRole
 
 @final
 class RoleSwitch(LeadershipListener):
-    """Reports each change of Raft leader to `observers`, and then starts or stops this server's writing (`role`)."""
+    """Starts this server's writing when it becomes the Raft leader, and stops it when the server loses the leadership.
+
+    The `observers` are notified of each change of leader first.
+    """
 
     def __init__(self, backend: FencedBackend, role: FencedRole, observers: Sequence[LeadershipListener] = ()) -> None:
         self._backend: Final = backend

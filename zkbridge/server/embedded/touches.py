@@ -1,4 +1,4 @@
-"""Reports session activity when the store is embedded. The Raft leader's server then expires all sessions."""
+"""Keeps active sessions alive on a server with an embedded store, where the Raft leader expires all sessions."""
 
 from __future__ import annotations
 

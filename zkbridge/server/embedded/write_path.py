@@ -1,4 +1,4 @@
-"""Builds the objects that turn write requests into transactions of the embedded store, and commit those."""
+"""Builds the objects that turn write requests into transactions and commit them to the embedded store."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ from zkbridge.tree.overlay import Overlay
 class EmbeddedWritePath:
     """The objects with which a standalone server or an ensemble's leader writes to the embedded store.
 
-    `nonce` is a random number that distinguishes this run of the process from earlier runs. It is part of every
-    forwarded request, and of the value with which this server claims the right to write (the fence).
+    `nonce` is a random number that is drawn when the process starts. Forwarded requests and a new leader's first write
+    contain the nonce, so that they are not confused with those from before a restart.
     """
 
     def __init__(self, state: ServerState, backend: FencedBackend) -> None:

@@ -32,8 +32,9 @@ The delay gives a reconfig in progress time to update the znode.
 class MembershipRecord:
     """Compares /zookeeper/config with the Raft membership. On the leader, corrects the znode if they differ.
 
-    `first_lines` are the configuration file's `server.N` lines. `is_enabled` is ZooKeeper's `reconfigEnabled`. If it is
-    False, the znode is written only when the members differ from those in the file.
+    `first_lines` are the `server.N` lines of the configuration file. `is_enabled` is ZooKeeper's `reconfigEnabled`.
+    With reconfig disabled, the znode is written only if its members are wrong. With reconfig enabled, it is also
+    written once to replace the initial config version, 0.
     """
 
     def __init__(

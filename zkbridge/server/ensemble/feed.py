@@ -24,10 +24,10 @@ from zkbridge.server.writer.role import FencedRole, writer_of
 
 @final
 class EnsembleFeed(EmbeddedFeed):
-    """Applies the store's revisions on a server of an ensemble.
+    """Applies the store's revisions to the in-memory tree, on a server of an ensemble.
 
-    The class also reports the results of forwarded requests, and each new leader, to `link`, the queue of the requests
-    that this server forwarded.
+    `link` holds the requests that this server has forwarded to the leader. This class passes each request's result to
+    `link`, and notifies `link` when the leader changes.
     """
 
     def __init__(
@@ -42,7 +42,7 @@ class EnsembleFeed(EmbeddedFeed):
         super().__init__(state, committer, tracker, parents, role)
         self._link: Final = link
         self._own_note_prefix = encode_note_prefix(0)
-        """The first bytes of a transaction's metadata if this server forwarded the request."""
+        """The prefix by which this server recognizes, in a transaction's metadata, a request that it forwarded."""
 
     def begin(self, member_id: int) -> None:
         """Sets this server's Raft member id, by which it recognizes the results of the requests that it forwarded.
@@ -76,10 +76,11 @@ class EnsembleFeed(EmbeddedFeed):
         super()._fence_seen(value)
 
     def _tree_replaced(self, fence_value: bytes) -> None:
-        """Handles a received snapshot: closes the connections that still have watches, and fails forwarded requests.
+        """Called after a snapshot from the leader has replaced the in-memory tree.
 
-        ZooKeeper also disconnects clients when it has to catch up. The clients reconnect, set their watches again, and
-        know that they may have missed events.
+        Closes the connections that still have watches, because those clients may have missed events. The clients
+        reconnect and set their watches again, as they do when a ZooKeeper server has to catch up. Also fails the
+        requests that were sent to the leader, because their results may be in the skipped log entries.
         """
         for watcher in self._watches.waiting_watchers():
             if isinstance(watcher, Connection):

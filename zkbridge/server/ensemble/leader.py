@@ -43,24 +43,26 @@ from zkbridge.tree.acl import Credentials
 from zkbridge.tree.overlay import Overlay
 
 CONTEXTS_KEPT_MAX: Final = 10_000
-"""The most `PlanContext` objects (per-session settings for validating writes) cached for other servers' sessions."""
+"""The most sessions of other servers for which the leader caches a `PlanContext` (the settings for validation)."""
 
 IN_FLIGHT_MAX: Final = 20_000
 """Forwarded requests wait while this many writes are in flight. The store drops writes beyond about 260,000."""
 
 SMALL_REQUEST_BYTES: Final = 1024
 SMALL_IN_FLIGHT_MAX: Final = 1024
-"""While fewer writes than this are in flight, a small forwarded request is processed at once.
+"""While fewer writes than this are in flight, the leader processes a small forwarded request at once.
 
-Any other request is postponed if the current event-loop iteration has used up its time for expensive work.
+A large request, or any request under a higher load, waits if the current event-loop iteration has already spent too
+much time on expensive work.
 """
 
 
 @final
 class _ForwardingServer:
-    """Another server that forwards requests to this leader. Each restart of that server has a new random `nonce`.
+    """The leader's record of another server that forwards requests to it.
 
-    `name` identifies the server as the owner in the stored records of its sessions.
+    `nonce` is a random number that the other server draws at startup, so a restarted server gets a new record. `name`
+    is stored with each session of that server, to show which server the client is connected to.
     """
 
     __slots__ = ("_last_number", "member_id", "name", "nonce")
@@ -103,7 +105,10 @@ class ForwardedWrites(WriterTask):
         self._rules: Final = rules
         self._is_writer = False
         self._before_take_over: list[tuple[int, NumberedMessage, int]] = []
-        """Requests that arrived before this new leader could write, as (member id, message, arrival time)."""
+        """Forwarded requests that arrived while this server was still taking over as the leader.
+
+        Each item is (sender's member id, message, arrival time).
+        """
         self._servers: Final[dict[tuple[int, int], _ForwardingServer]] = {}
         self._last_server = _ForwardingServer(0, 0)
         """The server that sent the latest request. It is cached because the next request usually has the same sender.
@@ -137,9 +142,10 @@ class ForwardedWrites(WriterTask):
             self.submit_waiting(session_id)
 
     def receive(self, member_id: int, message: NumberedMessage, received_ms: int) -> None:
-        """Executes or queues a request that the server with `member_id` forwarded to this leader.
+        """Executes a request that the server with `member_id` forwarded to this leader. Ignores a duplicate.
 
-        A duplicate is ignored. The request also waits if this server has not finished taking over as the leader.
+        The request is queued if it cannot run yet, for example behind an earlier request of the same session, or while
+        this server is still taking over as the leader.
         """
         if not self._is_writer:
             self._before_take_over.append((member_id, message, received_ms))
@@ -249,7 +255,7 @@ class ForwardedWrites(WriterTask):
     # Refused and waiting requests
 
     def refused(self, request: _Request) -> None:
-        """Queues a request that the store rejected for a retry, ahead of the later requests of the same session."""
+        """Queues a request for a retry after the store has rejected it. It runs before the session's later requests."""
         if self._is_writer:
             queue = self._queues.get(request.session_id)
             if queue is None:
@@ -257,11 +263,9 @@ class ForwardedWrites(WriterTask):
             queue.refused.append(request)
 
     def wait(self, session_id: int) -> None:
-        """Schedules a call of `submit_waiting` for when the writes in flight have finished.
-
-        With no write in flight, nothing is scheduled: the disk is full or this server may not write, and the end of
-        that condition handles the queued requests.
-        """
+        """Arranges to retry the session's queued requests when the writes in flight have finished."""
+        # With no write in flight, the disk is full or this server is not the leader. `writes_resumed` or `writer_ended`
+        # then handles the queued requests.
         if self._committer.in_flight_count:
             self._committer.add_waiter(_Waiting(self, session_id))
 
@@ -283,7 +287,10 @@ class ForwardedWrites(WriterTask):
 
 @final
 class _SessionQueue:
-    """The queued requests of one session. Requests that the store `refused` are retried before the `waiting` ones."""
+    """One session's queued requests: `refused` has those that the store rejected, and `waiting` those not yet tried.
+
+    The rejected requests are older, so they are retried first.
+    """
 
     __slots__ = ("refused", "waiting")
 
@@ -324,10 +331,10 @@ class _Request(PendingWrite):
         self._writes.submit_waiting(self.session_id)
 
     def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
-        """Queues the request again if the dropped write certainly took no effect.
+        """Called when the store has given up this write because of a full disk, an overload or a change of leader.
 
-        If the outcome is unknown, the forwarding server sends the request to the next leader. The store drops a write
-        when the disk is full, when the store is overloaded, or when the leader changes.
+        If the write certainly had no effect, the request is queued for a retry. Otherwise this server does nothing, and
+        the forwarding server sends the request to the next leader if no result appears in the log.
         """
         if had_no_effect:
             self._writes.refused(self)

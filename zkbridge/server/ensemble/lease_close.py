@@ -38,7 +38,8 @@ PLANNED_PATHS_LENGTH_MAX: Final = 1024 * 1024
 class LeaseClosePolicy(ClosePolicy):
     """Ends a session that has very many ephemerals by revoking its etcd lease, instead of by one huge transaction.
 
-    `parent_repair` is notified when a revocation has been applied.
+    A revocation does not update the pzxid of the ephemerals' parents in the store. `parent_repair` does that
+    afterwards.
     """
 
     def __init__(
@@ -61,9 +62,10 @@ class LeaseClosePolicy(ClosePolicy):
         return max(len(paths) / PLANNED_EPHEMERALS_MAX, paths.total_length() / PLANNED_PATHS_LENGTH_MAX)
 
     def revoke_if_large(self, session_id: int) -> bool:
-        """Revokes the session's lease if the session has too many ephemerals for one transaction.
+        """Revokes the session's lease if the session has too many ephemerals to delete in one transaction.
 
-        Returns True in that case. The caller then retries the close after the revocation is applied.
+        Returns True if the session is being ended this way. The caller then has to wait until the revocation is
+        applied, and retry the close.
         """
         if self.close_cost(session_id) <= 1 or not self._overlay.is_session_open(session_id):
             return False

@@ -1,15 +1,16 @@
 """Forwards requests to the leader, and keeps each request until its result appears in the Raft log.
 
-A new leader first writes the fence key, which names the one server that may write (the writer).
+A new leader first writes its id to a special etcd key, the fence key. That write marks the point in the log after which
+no write of the former leader can succeed.
 
 Example: this server sends requests 7, 8 and 9 to leader A, which dies. The log then shows the results of 7 and 8,
 followed by leader B's write of the fence key. A can no longer commit request 9, so this server sends it to B.
 
 Invariants:
 1. Each request ends with one call of `decided`, `forwarding_cancelled` or `lost`.
-2. Once a new leader's write of the fence key is applied, no write of the former leader can succeed. So the requests
-   without a result are sent again, in order.
-3. A leader accepts each request number once, so all requests without a result are sent again after a broken connection.
+2. When a new leader's write of the fence key is applied, the requests without a result are sent again, in order.
+3. After a broken connection, all requests without a result are sent again. That is safe, because a leader accepts each
+   request number only once.
 """
 
 from __future__ import annotations
@@ -36,11 +37,7 @@ RETRY_S: Final = 0.01
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class ForwardedRequest(ABC):
-    """A request that is forwarded to the leader. A subclass encodes the request and handles its result.
-
-    `WriterLink` sets the fields. `data` is the encoded message, `number` identifies the request, and `was_sent` means
-    that a leader may have received the request.
-    """
+    """A request that is forwarded to the leader. A subclass encodes the request and handles its result."""
 
     __slots__ = ("data", "number", "queued_ms", "was_sent")
 
@@ -52,8 +49,11 @@ class ForwardedRequest(ABC):
         """
         self.queued_ms = now_ms
         self.number = number
+        """Identifies the request among those that this process has forwarded."""
         self.data = self.encode(nonce, number)
+        """The encoded message for the leader."""
         self.was_sent = False
+        """Whether a leader may have received the request."""
 
     def mark_sent(self) -> None:
         """Records that a leader may have received the request."""
@@ -70,13 +70,18 @@ class ForwardedRequest(ABC):
 
     @abstractmethod
     def decided(self, outcome: Plan | Answer) -> None:
-        """Called when this server has applied the request's result: a write (`Plan`) or a reply without a change."""
+        """Called when this server has applied the request's result from the Raft log.
+
+        `outcome` is a `Plan` if the request changed the store, and an `Answer` if it changed nothing (such as an
+        error).
+        """
 
     @abstractmethod
     def forwarding_cancelled(self) -> None:
         """Called when this server has become the leader, and so has to execute the request itself.
 
-        `WriterLink` calls this method on all requests without a result, and then calls `resubmit` on each.
+        Do not execute the request in this method. `resubmit` is called for that, after all forwarded requests have been
+        cancelled.
         """
 
     @abstractmethod
@@ -128,9 +133,10 @@ class WriterLink(WriterTask):
     # Events from the log
 
     def fence_seen(self, value: bytes, writer_id: int) -> None:
-        """Handles a value of the fence key, which each new leader writes.
+        """Handles the current value of the fence key, an etcd key to which each new leader writes a unique value.
 
-        If the value has changed, sends all requests without a result to the new leader, `writer_id`.
+        A changed value means that `writer_id` has taken over as the leader. All forwarded requests that have no result
+        yet are then sent to that leader.
         """
         if value != self._fence_value:
             self._fence_value = value
@@ -146,9 +152,9 @@ class WriterLink(WriterTask):
                 request.decided(decision.outcome)
 
     def writer_began(self) -> None:
-        """Executes all requests without a result locally, because this server has become the leader.
+        """Called when this server has become the leader. Executes the forwarded requests that have no result yet.
 
-        The former leader can no longer commit any of these requests.
+        They cannot take effect twice, because the former leader can no longer commit any of them.
         """
         self.writer_id = self._ensemble.member_id
         taken = self._take_all()

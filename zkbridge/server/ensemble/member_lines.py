@@ -26,8 +26,9 @@ def lines_of(
 ) -> tuple[ServerLine, ...]:
     """Returns a `server.N` line for each Raft member, ordered by server id.
 
-    A member keeps the first line in `known` that matches its address. `numbers` maps member ids to previous server ids,
-    for members whose name contains no server id.
+    `known` holds existing lines, such as those in /zookeeper/config. If one of them has the member's peer address, that
+    line is reused. Any other member gets a new line. `numbers` maps a Raft member id to the N that the member had
+    before, so that a member whose address has changed keeps its N.
     """
     lines: dict[int, ServerLine] = {}
     unmatched: list[EnsembleMember] = []
@@ -38,6 +39,8 @@ def lines_of(
         else:
             lines[line.server_id] = replace(line, is_observer=member.is_learner)
     for member in sorted(unmatched, key=lambda one: (one.name, one.peer_urls)):
+        # The member keeps its previous N, or else takes the N in its name. If it has neither, or another member
+        # already has that N, it gets an unused one.
         numbered = re.fullmatch(r"server\.(\d+)", member.name)
         server_id = (numbers or {}).get(member.member_id, int(numbered[1]) if numbered else None)
         if server_id is None or server_id in lines:
@@ -66,11 +69,12 @@ def member_of(line: ServerLine, members: Sequence[EnsembleMember]) -> EnsembleMe
 def _new_line(server_id: int, member: EnsembleMember, before: ServerLine | None) -> ServerLine:
     """Builds the `server.N` line of a Raft member that is new or whose peer address has changed.
 
-    The client address is copied from `before`, the member's previous line. So is the election port, unless it equals
-    the new quorum port.
+    Raft knows neither the client address nor the election port. So both are copied from `before`, the previous line of
+    server N, if there is one.
     """
     if before is None:
         return ServerLine(server_id, tuple(_addresses(member)), member.is_learner, None)
+    # The previous election port is kept, unless it equals the new quorum port.
     kept = before.addresses[0][2]
     addresses = tuple((host, port, election if port == kept else kept) for host, port, election in _addresses(member))
     return ServerLine(server_id, addresses, member.is_learner, before.client)

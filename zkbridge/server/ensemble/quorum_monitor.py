@@ -12,13 +12,14 @@ election timeouts:
 New connections are refused early, since a new client loses nothing by trying another server. Some clients
 (go-zookeeper) would wait for their first reply much longer than their session lasts.
 
-Without a majority, the server cannot learn the result of a write or a sync. So it disconnects the clients that wait for
-such a result within one election timeout. If a voter is dead, the server waits three election timeouts: one busy peer
-is then enough to interrupt the majority, and a leader's death must not disconnect the other servers' clients.
+Without a majority, the server cannot learn the result of a write or a sync. So a client that waits for such a result is
+disconnected sooner, within one election timeout. This shorter limit does not apply while a voter is dead and the others
+are still connected. One busy peer can then interrupt the majority for a moment, and the death of a leader must not
+disconnect the other servers' clients.
 
 A server lags when its disk is stuck or full, or while it awaits a snapshot. The monitor samples the leader's commit
-index once per election timeout, and the index of five samples ago must be applied by now. The monitor counts samples,
-not seconds, so that a long pause of this process counts only once.
+index once per election timeout. The server counts as lagging if it has not yet applied the index that was sampled five
+samples ago. The monitor counts samples, not seconds, so that a long pause of this process counts as one sample.
 
 A read is therefore stale by at most nine election timeouts: five for the lag, two until a follower notices that its
 leader is gone, and two more if that leader had lost its majority and had to notice that first.
@@ -26,7 +27,7 @@ leader is gone, and two more if that leader had lost its majority and had to not
 Clients are accepted again when there is a leader and this server has applied everything that the leader had committed.
 
 During a partition, the leader on the majority side expires the sessions of the minority's clients. So a client is also
-disconnected when the leader has acknowledged no report of session activity for that session's whole timeout.
+disconnected if, for a whole session timeout, the leader has not acknowledged this server's reports of active sessions.
 """
 
 from __future__ import annotations
@@ -59,7 +60,8 @@ Without a majority, the clients that wait for a write are disconnected after the
 NO_MAJORITY_ELECTIONS: Final = 3
 """How many election timeouts without contact with a majority pass before the server disconnects its clients.
 
-After a leader's death, one busy peer looks like a partition. The delay gives that peer time to answer.
+When one of three servers has died, the majority depends on a single peer. If that peer is merely busy, the delay gives
+it time to answer.
 """
 CONTACT_CHECKS: Final = 10
 """How often per election timeout the contact with the majority is checked."""
@@ -100,7 +102,7 @@ class QuorumMonitor(LeadershipListener):
         """The timer after which clients are disconnected. It is cancelled once this server has caught up with a leader.
         """
         self._committed: Final[deque[int]] = deque(maxlen=NO_LEADER_ELECTIONS)
-        """The commit index at each of the latest checks, oldest first."""
+        """The leader's commit index, sampled once per election timeout to detect lag. The oldest sample is first."""
         self._has_leader = True
         self._is_in_outage = False
 
@@ -123,9 +125,10 @@ class QuorumMonitor(LeadershipListener):
                 self._count_down(NO_LEADER_ELECTIONS)
 
     def _count_down(self, elections: int) -> None:
-        """Disconnects the clients after `elections` election timeouts, unless the timer is cancelled first.
+        """Disconnects the clients after `elections` election timeouts, unless the countdown is cancelled first.
 
-        Each election timeout has its own timer, so that a long pause of this process counts only once.
+        The countdown uses a chain of short timers instead of one long timer. So even a long pause of this process uses
+        up only one election timeout of the countdown.
         """
         if elections:
             self._outage_timer = asyncio.get_running_loop().call_later(
@@ -151,7 +154,10 @@ class QuorumMonitor(LeadershipListener):
             self._backend.request_barrier(_CatchUpBarrier(self))
 
     def caught_up(self) -> None:
-        """Cancels the scheduled disconnect or accepts clients again, now that this server has caught up."""
+        """Called when this server has caught up with the leader after an interruption.
+
+        Cancels the countdown to disconnecting the clients. If they were already disconnected, accepts clients again.
+        """
         if not self._has_leader:
             return
         if self._committed and self._ensemble.log_positions()[0] < self._committed[-1]:
@@ -172,7 +178,7 @@ class QuorumMonitor(LeadershipListener):
     async def serve_contact(self) -> None:
         """Checks periodically that this server is in contact with a majority, and refuses clients if it is not.
 
-        Each deadline is enforced two checks early, since timers run late.
+        Timers can fire late. So the method acts two check intervals before each time limit, in order not to exceed it.
         """
         interval_ms = self._election_ms / CONTACT_CHECKS
         while True:

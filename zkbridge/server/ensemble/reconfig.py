@@ -43,9 +43,9 @@ _Result = TypeVar("_Result")
 
 _BODY: Final = 8
 RETRY_TIMEOUT_S: Final = 10.0
-"""How long a membership change is retried while members are down or lag.
+"""How long a membership change is retried if it is refused because members are down or lag.
 
-The Raft leader counts a member as healthy only after 5 s of contact.
+The time exceeds the 5 s of contact that the Raft leader requires before it counts a member as healthy.
 """
 RETRY_PAUSE_S: Final = 0.2
 CHECK_INTERVAL_S: Final = 1.0
@@ -53,7 +53,7 @@ CHECK_INTERVAL_S: Final = 1.0
 PROBE_TIMEOUT_S: Final = 2.0
 """A joining server counts as running if its quorum port accepts a connection within this time."""
 LEAVE_PAUSE_S: Final = 0.01
-"""How often a leaving server checks whether /zookeeper/config has been written."""
+"""How often a server that a reconfig removes checks whether the new /zookeeper/config has been written."""
 
 
 @final
@@ -132,7 +132,7 @@ class Reconfiguration(Reconfigurer):
                 await self._leave(request)
 
     async def _wait_for_current_record(self) -> None:
-        """Waits until /zookeeper/config lists the store's members. Raises ConfigRefused if that takes too long."""
+        """Waits until /zookeeper/config matches the Raft membership. Raises ConfigRefused if that takes too long."""
         deadline_ms = monotonic_ms() + int(RETRY_TIMEOUT_S * 1000)
         while not self._record.is_current():
             if monotonic_ms() > deadline_ms:
@@ -172,13 +172,15 @@ class Reconfiguration(Reconfigurer):
             request.client.flush()
 
     async def _change_members(self, wanted: Sequence[ServerLine], named: Sequence[ServerLine] | None) -> bool:
-        """Changes the Raft membership to `wanted`. Adds members before removing any.
+        """Changes the Raft membership to the servers in `wanted`. Adds members before removing any.
 
-        `named` lists the servers to remove. If it is None, every member that is not in `wanted` is removed. With a
-        list, a member that is being added through etcd's API at the same time is not affected.
+        If `named` is None, every member that is not in `wanted` is removed. Otherwise only the servers in `named` are
+        removed, so a member that someone is adding with `etcdctl` at the same time stays.
 
-        Returns True if this server is to leave; the caller then has to remove it. Raises ConfigRefused before the first
-        change, and MembershipRefused at any change.
+        This server never removes itself here. The method returns True if the caller still has to do that.
+
+        Raises ConfigRefused if the request is invalid, in which case nothing has changed. Raises MembershipRefused if
+        one of the changes fails.
         """
         ensemble = self._ensemble
         members = ensemble.members()
@@ -228,9 +230,10 @@ class Reconfiguration(Reconfigurer):
             raise ConfigRefused(NEW_CONFIG_NO_QUORUM, f"the new participants have no majority: start {names}")
 
     def _member_of(self, line: ServerLine, members: Sequence[EnsembleMember]) -> EnsembleMember | None:
-        """Returns the Raft member for a `server.N` line, or None.
+        """Returns the Raft member that a `server.N` line of a reconfig request refers to, or None.
 
-        The member is found by the line's addresses, or else by the addresses that /zookeeper/config lists for server N.
+        The member is looked up by the line's addresses. The request may be changing those addresses, so the second
+        attempt uses the addresses that server N currently has in /zookeeper/config.
         """
         member = member_of(line, members)
         if member is not None:
@@ -296,7 +299,8 @@ def _disconnect(client: Connection, refused: MembershipRefused) -> None:
 async def _with_retries(change: Callable[[], Awaitable[_Result]]) -> _Result:
     """Returns the result of a membership change, retrying temporary refusals for up to `RETRY_TIMEOUT_S`.
 
-    Raises MembershipRefused if no attempt succeeds. Its `is_undecided` is set if any attempt had an unknown outcome.
+    Raises MembershipRefused if no attempt succeeds. If an attempt may have taken effect anyway, the exception has
+    `is_undecided` set.
     """
     deadline_ms = monotonic_ms() + int(RETRY_TIMEOUT_S * 1000)
     is_undecided = False

@@ -42,7 +42,10 @@ class QuorumView(LeadershipListener):
         self._leads_since_ms = -1
 
     def leadership_changed(self, leader_id: int, is_writer: bool) -> None:
-        """Records when this server became the leader. `is_writer` means that it leads and has applied its whole log."""
+        """Records when this server became the leader.
+
+        `is_writer` is True if this server is the Raft leader and has applied all earlier log entries.
+        """
         if not is_writer:
             self._leads_since_ms = -1
         elif self._leads_since_ms < 0:

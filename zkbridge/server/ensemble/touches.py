@@ -1,10 +1,11 @@
 """Reports active sessions to the leader, which expires all sessions of an ensemble.
 
-Each server reports twice a tick. The leader restarts a session's timeout when a report arrives. The reporting server
-measures the same timeout from when it sent the last acknowledged report. So a server that cannot reach the leader
-disconnects its clients before their sessions expire.
+Each server reports twice a tick. When a report arrives, the leader restarts the timeouts of the sessions in it, and
+acknowledges the report. A report can be lost, so its sessions are repeated in later reports until one is acknowledged.
 
-A report can be lost, so later reports repeat its sessions until the leader acknowledges a report.
+If a server gets no acknowledgement for a whole session timeout, it disconnects that session's client. The server counts
+from when it sent the last acknowledged report, and the leader from when that report arrived. So the client is
+disconnected before the leader expires the session.
 """
 
 from __future__ import annotations
@@ -33,7 +34,8 @@ class EnsembleTouchReporter(EmbeddedTouchReporter):
         self._link: Final = link
         self._permit: Final = permit
         self._unacknowledged: dict[int, int] = {}
-        """Maps each session whose report the leader has not acknowledged to the time of the session's latest report."""
+        """The sessions that the leader has not acknowledged yet, each with the time at which it was last found active.
+        """
         self._acknowledged_ms = monotonic_ms()
 
     def begin(self) -> None:

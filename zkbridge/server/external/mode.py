@@ -25,11 +25,12 @@ from zkbridge.tree.overlay import Overlay
 from zkbridge.tree.znode import INT32_MAX
 
 EXTERNAL_LEASE_SLACK_MS: Final = 30_000
-"""A session's etcd lease outlives the session by this much, plus twice the longest session timeout.
+"""The fixed part of the margin by which the TTL of a session's etcd lease exceeds the session's timeout.
 
-When a server dies, the other servers notice after about 12 s, and then restart the timeouts of the dead server's
-sessions. The lease must outlast that timeout, even if the client was last active a third of a timeout before the death,
-or had reconnected with a longer timeout.
+The whole margin is this value plus twice the maximum session timeout. It lets a session survive the death of its
+server. The other servers notice the death after about 12 s, and then give the client a full timeout to reconnect. The
+lease must last until then. Its last renewal may have been a third of a timeout before the death, and the client may
+have negotiated a longer timeout since the lease was granted.
 """
 
 

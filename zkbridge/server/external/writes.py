@@ -1,10 +1,11 @@
-"""Submits clients' writes to an external etcd. Writes are validated against the applied tree, without writes in flight.
+"""Submits clients' writes to an external etcd.
 
-A connection's oldest request is submitted as soon as no write in flight changes a key that the request reads. The
-writes directly behind it are submitted at once if they are independent, and etcd receives them in order. Any other
-request waits until it is the oldest. For example, in `set /a, set /b, set /b, get /b, set /c`:
+A write is validated against the in-memory tree, which does not include the writes in flight. So a connection's oldest
+request waits while a write in flight changes a key that the request reads. The writes directly behind it are submitted
+at once if they are independent, and etcd receives them in order. Any other request waits until it is the oldest. For
+example, in `set /a, set /b, set /b, get /b, set /c`:
 
-- The first two writes are submitted together, and the second `set /b` when they are applied.
+- The first two writes are submitted together. The second `set /b` is submitted when they are applied.
 - `set /c` is submitted when `get /b` is answered, so that the read cannot see a later write.
 
 Invariants:
@@ -84,10 +85,11 @@ class ExternalWriteHandler(WriteHandler):
                 break
 
     def _send(self, owner: PipelineOwner, client: Connection, pending: Pending, is_head: bool) -> bool:
-        """Validates one write and submits it to etcd. `is_head` means that it is the connection's oldest request.
+        """Validates one write and submits it to etcd. Returns False if the write has to wait.
 
-        Returns False if the write has to wait, either for a conflicting write in flight or until it is the oldest
-        request. The oldest request is retried when the conflicting write finishes.
+        `is_head` is True for the connection's oldest request. If that request conflicts with a write in flight, it is
+        retried when that write finishes. For a later request no retry is scheduled, because it is tried again as the
+        connection's queue advances.
         """
         context = client.context
         assert context is not None

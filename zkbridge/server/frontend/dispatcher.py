@@ -63,9 +63,9 @@ _log = structlog.get_logger()
 
 READS_UNTIMED_MAX: Final = 16
 BYTES_UNTIMED_MAX: Final = 32 * 1024
-"""A batch of reads is not timed if it has at most `READS_UNTIMED_MAX` replies and at most this many bytes.
+"""The most bytes of replies for which a batch of reads is recorded with latency 0, without reading the clock.
 
-Such a batch takes less than a millisecond, so its latency is recorded as 0.
+The batch must also have at most `READS_UNTIMED_MAX` replies. Such a batch takes less than a millisecond.
 """
 
 _BODY: Final = 8
@@ -105,7 +105,10 @@ class Dispatcher(PipelineOwner, WriterTask):
         self._update_latency_ms: Final = statistics.update_latency_ms
         self._refusal_reason: str | None = None
         self._has_large_reply = False
-        """Whether this event-loop iteration has built a large reply. If so, further replies are estimated first."""
+        """Whether a large reply was already built in this event-loop iteration.
+
+        If so, the size of each further reply is estimated before it is built, so that a large one can be postponed.
+        """
         self._is_receiving = True
         self._is_submitting = True
 
@@ -246,7 +249,8 @@ class Dispatcher(PipelineOwner, WriterTask):
     def _refuse_read_only(self, client: Connection, pending: Pending) -> None:
         """Refuses a write or sync of a read-only client.
 
-        The exception is closeSession for a session that was created in read-only mode, and so is not in the store.
+        A closeSession succeeds if the session was created in read-only mode. Such a session exists only in this
+        server's memory, so closing it needs no write.
         """
         client.pipeline.append(pending)
         if pending.opcode == opcodes.CLOSE_SESSION and not self._tracker.knows(client.session_id):
@@ -446,7 +450,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         self._submit_waiting()
 
     def writer_ended(self) -> None:
-        """Retries the queued writes, so that they are forwarded now that this server is no longer the leader."""
+        """Called when this server is no longer the leader. Retries the queued writes, which are now forwarded."""
         self._submit_waiting()
 
     def _submit_waiting(self) -> None:

@@ -40,7 +40,7 @@ class Handshakes:
         self._connections: Final = connections
         self._waiting: Final[OrderedDict[Connection, bytes]] = OrderedDict()
         self._taken_count = 0
-        """The number of connect requests processed since the last pause ended. A timer is running unless it is 0."""
+        """The number of connect requests processed since the last pause. While it is above 0, a timer is pending."""
 
     def receive(self, client: Connection, frame: bytes) -> None:
         """Processes or queues a connect request. Raises ProtocolError if the request is refused immediately."""

@@ -41,9 +41,10 @@ class FourLetterHandler(ABC):
 
     @abstractmethod
     def answer(self, word: str, mask: bytes, is_secure: bool) -> bytes | Iterator[bytes]:
-        """Returns the reply to a four-letter word. `mask` is the argument of `stmk`.
+        """Returns the reply to a four-letter word. `mask` is the trace mask that follows the word `stmk`.
 
-        `is_secure` means that the word arrived on the TLS-only port. A list of clients then shows that port's clients.
+        `is_secure` is True if the word arrived on the TLS-only port. Words that list connections, such as `cons`, then
+        list the connections of that port.
         """
 
     @abstractmethod
@@ -52,7 +53,7 @@ class FourLetterHandler(ABC):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SecureClients(ABC):
-    """The interface through which the listener gets the identities in client certificates, and the TLS ports' state."""
+    """The interface to the TLS ports: the identities in client certificates, the port number and pending handshakes."""
 
     @abstractmethod
     def credentials_of(self, client: Connection, credentials: Credentials) -> Credentials:

@@ -48,9 +48,9 @@ _ADD_WATCH_DONE: Final = bytes(4)
 _ADD_WATCH_PERSISTENT: Final = 0
 _ADD_WATCH_RECURSIVE: Final = 1
 _NEVER_WATCHED: Final = "no path"
-"""An invalid path that stands in for a null path in checkWatches and removeWatches.
+"""An invalid path that replaces a null path in checkWatches and removeWatches, so that no watch is found.
 
-The lookup then runs as usual, so an invalid watcher type is still reported before a missing watch.
+The request is not refused at once, because an invalid watcher type has to be reported in preference to NoWatcher.
 """
 
 COUNT_BYTES: Final = 4

@@ -19,7 +19,10 @@ MEBIBYTE: Final = 1 << 20
 
 
 def environment_of_process() -> Sequence[tuple[str, str]]:
-    """Returns the properties for `envi`: ZooKeeper's, in its order and without `zookeeper.version`, then zkbridge's."""
+    """Returns the (name, value) pairs that `envi` shows, except `zookeeper.version`.
+
+    ZooKeeper's properties come first, in ZooKeeper's order. zkbridge's own properties follow.
+    """
     home = os.environ.get("HOME", "?")
     total_mb, free_mb = _machine_memory_mb()
     return [

@@ -225,9 +225,10 @@ class LiveStatus(AdminStatus):
 
 
 def _distinct(lists: list[list[str]]) -> Iterator[str]:
-    """Yields each watched path once. The code is fast for the usual case that only the first list has paths."""
+    """Yields the paths of all lists, each path once. The first list must have no duplicates."""
     first, *others = lists
     yield from first
+    # Usually only the first list has paths, and then no set is built.
     if any(others):
         seen = set(first)
         for paths in others:

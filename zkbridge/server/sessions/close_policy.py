@@ -11,16 +11,17 @@ class ClosePolicy:
     """
 
     def close_cost(self, session_id: int) -> float:
-        """Returns the cost of closing the session, as a fraction of the work allowed in one round of session expiry.
+        """Returns the cost of closing the session. One periodic expiry check closes sessions up to a total cost of 1.
 
-        The default is 0, so the number of closes in a round is not limited.
+        This default returns 0, so a check closes any number of sessions.
         """
         return 0.0
 
     def revoke_if_large(self, session_id: int) -> bool:
-        """Revokes the session's lease if the session has too many ephemerals for one transaction (by default, never).
+        """Lets a subclass end a session that has very many ephemerals by revoking its etcd lease.
 
-        Returns True in that case. The caller then retries the close after the revocation is applied.
+        Returns True if the session is being ended this way. The caller then has to wait until the revocation is
+        applied, and retry the close. This default always returns False.
         """
         return False
 

@@ -1,8 +1,8 @@
 """Expires sessions, and closes the sessions whose clients sent closeSession and disconnected at once.
 
-Only a server that may write to the store does this work (the leader, in an ensemble). One transaction closes a session:
-it deletes the ephemerals and the session's key, and updates the parent znodes. A `ClosePolicy` may end a session in
-another way.
+In an ensemble, only the leader does this work. One transaction closes a session: it deletes the ephemerals and the
+session's key, and updates the parent znodes. A `ClosePolicy` may end a very large session by revoking its lease
+instead.
 
 Invariants:
 1. A session's lease is revoked after the transaction that closes the session.
@@ -32,7 +32,10 @@ from zkbridge.tree.overlay import Overlay
 
 @final
 class SessionExpirer(WriterTask):
-    """Closes expired and abandoned sessions, and retries failed closes. `expired_count` counts from startup."""
+    """Closes the sessions that have expired, or whose client disconnected right after sending closeSession.
+
+    A close that fails is retried. `expired_count` is the number of sessions that this server has expired since startup.
+    """
 
     def __init__(
         self,
@@ -73,22 +76,25 @@ class SessionExpirer(WriterTask):
     # Sessions
 
     def session_closed(self, session_id: int) -> None:
-        """Forgets a session that has ended. If this server may write to the store, revokes the session's lease."""
+        """Forgets a session that has ended, and revokes its etcd lease. A follower leaves the lease to the leader."""
         self._to_close.pop(session_id, None)
         self._policy.session_closed(session_id)
         if self.is_writer:
             self._backend.revoke_lease(session_id)  # invariant 1
 
     def leases_expired(self, lease_ids: list[int]) -> list[int]:
-        """Returns those of the expired leases that belong to open sessions. The store must not revoke these leases.
+        """Returns the ids in `lease_ids` that belong to open sessions. The store must not revoke these expired leases.
 
-        A lease's expiry does not end a session, since the client may have reconnected with a timeout longer than the
-        lease's TTL.
+        While a server runs, a session ends by its own timeout, not by its lease. The client may have reconnected and
+        negotiated a timeout that is longer than the lease's TTL.
         """
         return [lease_id for lease_id in lease_ids if self._table.get(lease_id) is not None]
 
     def expire(self, now_ms: int) -> None:
-        """Closes the sessions that have timed out. If they have too many ephemerals, some wait for the next call."""
+        """Closes the sessions that have timed out.
+
+        In an ensemble, one call deletes a limited number of ephemerals, so some sessions may be left for the next call.
+        """
         for session in self._table.expired(now_ms, self._backend.expiry_delay_ms()):
             if self._is_responsible(session.session_id):
                 self.expired_count += 1
@@ -127,9 +133,9 @@ class SessionExpirer(WriterTask):
             self._committer.discard_planning()
 
     def bridges_changed(self, live: frozenset[str]) -> None:
-        """Restarts the timeouts of the sessions of servers that have died, so that the clients can reconnect elsewhere.
+        """Called when the set of running servers changes. `live` has the names of those servers.
 
-        `live` has the names of the servers that are running.
+        Restarts the timeout of each session whose server has died, so that the client has time to reconnect elsewhere.
         """
         gone = self._owners.update_live(live)
         if gone:
@@ -145,9 +151,10 @@ class SessionExpirer(WriterTask):
             self.write_close(session_id)
 
     def close_failed(self, plan: Plan) -> None:
-        """Schedules a retry if the failed write (`plan`) was a session's close. Closing a session twice does no harm.
+        """Called when a write has failed. If the write (`plan`) was to close a session, schedules a retry.
 
-        If this server is no longer the leader, the session stays open, since the client may have reconnected elsewhere.
+        The retry is safe, because closing a session twice does no harm. A server that is no longer the leader does not
+        retry, since the client may have reconnected elsewhere.
         """
         if plan.opcode != opcodes.CLOSE_SESSION or self._table.get(plan.session_id) is None:
             return

@@ -53,9 +53,10 @@ class SessionLog:
             _log.info("session_opened", session_id=hex_of(session_id), peer=peer, timeout_ms=timeout_ms)
 
     def only_counts_opened(self) -> bool:
-        """Returns True if no more opened sessions may be logged in this second, and then counts one opened session.
+        """Counts an opened session without logging it, if this second's limit on such log lines is reached.
 
-        The caller then skips `opened`, which saves formatting its arguments.
+        Returns True if it did so. Otherwise the caller has to call `opened`. The check saves the caller from formatting
+        a line that would not be logged.
         """
         if self._opened < LINES_MAX:
             return False
@@ -63,9 +64,10 @@ class SessionLog:
         return True
 
     def only_counts_closed(self) -> bool:
-        """Returns True if no more closed sessions may be logged in this second, and then counts one closed session.
+        """Counts a closed session without logging it, if this second's limit on such log lines is reached.
 
-        The caller then skips `closed`, which saves formatting its arguments.
+        Returns True if it did so. Otherwise the caller has to call `closed`. The check saves the caller from formatting
+        a line that would not be logged.
         """
         if self._closed < LINES_MAX:
             return False

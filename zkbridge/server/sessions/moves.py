@@ -91,8 +91,8 @@ class SessionMoves:
     def take_over(self, reconnecting: ReconnectingClient) -> None:
         """Checks the session's password, and submits the write that moves the session to this server.
 
-        A session that this server does not know is reported as expired. So the caller must first do a linearizable read
-        if the session is unknown.
+        If this server does not know the session, it replies that the session has expired. A lagging server could be
+        wrong about that, so for an unknown session the caller must first do a linearizable read.
         """
         client, request = reconnecting.client, reconnecting.request
         if client.is_closing:
@@ -116,7 +116,10 @@ class SessionMoves:
 
 @final
 class _LookupBarrier(BarrierToken):
-    """Resumes a client's reconnect after a linearizable read, which was needed because the session was unknown."""
+    """A callback that continues a client's reconnect when a linearizable read has completed.
+
+    This server did not know the client's session. The read rules out that the server merely lagged.
+    """
 
     __slots__ = ("_moves", "_reconnecting")
 

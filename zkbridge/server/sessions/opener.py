@@ -33,7 +33,7 @@ def lease_ttl_s(timeout_ms: int, slack_ms: int) -> int:
 class SessionApplicant(Attacher):
     """The caller of `SessionOpener.open`, which is notified if the session could not be created.
 
-    Success has no callback: the new session appears in the applied revisions.
+    Success needs no callback, because the caller sees the new session when this server applies the write.
     """
 
     __slots__ = ()
@@ -52,7 +52,7 @@ class SessionOpener(ABC):
     @property
     @abstractmethod
     def can_open(self) -> bool:
-        """True if a new session can be written now, or if the request can wait for the next leader."""
+        """True if `open` may be called now: this server can write the session, or can queue it for a leader."""
 
     @abstractmethod
     def open(self, applicant: SessionApplicant, session_id: int, timeout_ms: int, password: bytes) -> None:

@@ -30,7 +30,7 @@ GUARDED_PARENTS_MAX: Final = 5
 Each parent may need three compares, and etcd's `--max-txn-ops` may be as low as 16.
 """
 GUARDED_WRITES_MAX: Final = 10
-"""The most transactions that one call of `repair` submits to an external etcd."""
+"""The most transactions that one periodic repair of pzxids submits to an external etcd."""
 BULK_PARENTS_MAX: Final = 5_000
 """The most parent znodes whose pzxid one transaction updates on the embedded store."""
 BULK_LENGTH_MAX: Final = 1024 * 1024
@@ -38,9 +38,10 @@ BULK_LENGTH_MAX: Final = 1024 * 1024
 
 
 class ParentRepair(PendingWrite):
-    """Stores the new pzxid of znodes whose ephemeral children were deleted by a lease revocation.
+    """Repairs the pzxid in the store after a lease revocation has deleted a znode's ephemeral children.
 
-    This class keeps the paths of those znodes and handles failed writes. A subclass forms the batches.
+    A revocation deletes the children's keys, but leaves the parent's old pzxid in the store. This class remembers the
+    affected parents and retries rejected writes. A subclass decides how many parents each write updates.
     """
 
     def __init__(self, committer: Committer, overlay: Overlay, keyspace: Keyspace) -> None:
@@ -50,11 +51,14 @@ class ParentRepair(PendingWrite):
         self._paths: Final[dict[str, None]] = {}
 
     def add(self, parents: Sequence[str]) -> None:
-        """Records znodes whose stored pzxid is out of date. Followers do so too, since they may become the leader."""
+        """Remembers znodes whose pzxid in the store is out of date and needs a repair.
+
+        Only the leader repairs them, but followers remember them too, since a follower may become the leader.
+        """
         self._paths.update(dict.fromkeys(parents))
 
     def plan_seen(self, plan: Plan) -> None:
-        """Forgets the znodes whose pzxid was stored by `plan`, a write of another server."""
+        """Forgets the znodes whose pzxid another server has already repaired. `plan` is that server's write."""
         if plan.opcode == opcodes.SETTLE_PARENTS:
             for change in plan.changes:
                 if isinstance(change, CreatedCountSet):
@@ -62,13 +66,19 @@ class ParentRepair(PendingWrite):
 
     @abstractmethod
     def repair(self) -> None:
-        """Submits the next writes that store outdated pzxids. Called twice a tick while this server may write."""
+        """Submits the next writes that bring pzxids in the store up to date.
+
+        Called twice a tick. In an ensemble, it is called only on the leader.
+        """
 
     def _has_work(self) -> bool:
         return bool(self._paths) and self._committer.can_submit
 
     def _submit(self, paths: list[str]) -> bool:
-        """Submits one write that stores the pzxid of `paths`. Returns False if it has to wait for another write."""
+        """Submits one write that stores the current pzxid of each znode in `paths`.
+
+        Returns False, and submits nothing, if a write in flight has to finish first.
+        """
         plan = plan_settle_parents(paths, self._overlay, server_context(self._keyspace, wall_ms()))
         if plan == MUST_WAIT:
             return False
@@ -81,7 +91,10 @@ class ParentRepair(PendingWrite):
         return True
 
     def refused(self, plan: Plan) -> None:
-        """Queues the znodes of a rejected write for a retry, except those whose pzxid has changed meanwhile."""
+        """Called when the store has rejected a repair. Queues its znodes for another attempt.
+
+        A znode is left out if a later change has given it a newer pzxid, or has deleted it.
+        """
         znodes = self._overlay.replica.znodes
         for change in plan.changes:
             if isinstance(change, CreatedCountSet):
@@ -98,14 +111,17 @@ class ParentRepair(PendingWrite):
 
 @final
 class BulkParentRepair(ParentRepair):
-    """Stores outdated pzxids in the embedded store, one large transaction after the other."""
+    """Brings pzxids in the embedded store up to date, in large transactions, one after the other."""
 
     def repair(self) -> None:
         if self._has_work():
             self._submit(self._next_batch())
 
     def _next_batch(self) -> list[str]:
-        """Returns the next znodes to update. Skips any that a write in flight changes, to avoid waiting for it."""
+        """Returns the paths for the next transaction.
+
+        A znode that a write in flight changes is left for later, so that it does not delay the whole transaction.
+        """
         paths: list[str] = []
         length = 0
         for path in self._paths:
@@ -122,7 +138,7 @@ class BulkParentRepair(ParentRepair):
 
 @final
 class GuardedParentRepair(ParentRepair):
-    """Stores outdated pzxids in an external etcd, in several small transactions, since etcd limits their size."""
+    """Brings pzxids in an external etcd up to date, in small transactions, since etcd limits a transaction's size."""
 
     def repair(self) -> None:
         for _ in range(GUARDED_WRITES_MAX):

@@ -119,10 +119,9 @@ class SessionTracker(SessionApplicant):
     def _serve_read_only(self, client: Connection, request: ConnectRequest) -> None:
         """Connects a read-only client while there is no quorum.
 
-        The client may reconnect to an existing session, although the majority may expire that session meanwhile. A new
-        session is not written to the store, and ends with its connection.
-
-        Differs: in read-only mode, ZooKeeper accepts only local sessions.
+        A new session is not written to the store, and ends with its connection. The client may also reconnect to an
+        existing session, although the servers that have the quorum may expire that session meanwhile. ZooKeeper
+        differs: in read-only mode it accepts only local sessions.
         """
         if request.session_id != 0:
             self.attach_here(client, request)
@@ -187,7 +186,10 @@ class SessionTracker(SessionApplicant):
         client.established()
 
     def set_server_id(self, server_id: int) -> None:
-        """Sets the server id that this server has claimed on an external etcd. New session ids begin with that byte."""
+        """Sets this server's id, which becomes the first byte of each new session id.
+
+        The servers that share an external etcd each claim a unique id there at startup.
+        """
         self._owners.set_own_name(str(server_id))
         self._ids = SessionIds(server_id, wall_ms())
 

@@ -14,7 +14,10 @@ from zkbridge.server.writer.role import WriterTask
 
 @final
 class FormatMark(WriterTask):
-    """Writes the key that holds the data format's version, if it was missing at startup, once this server may write."""
+    """Writes the version of the data format to the store, if the store had no version at startup.
+
+    In an ensemble, the write waits until this server is the leader.
+    """
 
     def __init__(self, committer: Committer, keyspace: Keyspace) -> None:
         self._committer: Final = committer

@@ -59,7 +59,10 @@ class Reaper(WriterTask):
         self._is_writer = False
 
     async def serve(self) -> None:
-        """Periodically deletes empty containers and expired TTL znodes at an even rate, if this server may write."""
+        """Periodically deletes empty containers and expired TTL znodes, with a pause after each deletion.
+
+        In an ensemble, only the leader deletes them.
+        """
         while True:
             await asyncio.sleep(self._interval_ms / 1000)
             for path in await self.candidates() if self._is_writer else ():

@@ -1,14 +1,15 @@
 """Decides when this server may write to the store. A server that may write is called the writer.
 
-On the embedded store, the server whose Raft member is the leader writes a new value to the fence key (a take-over).
-That key names the one server that may write. The server is the writer from the moment the take-over is applied.
+With an embedded store, only the Raft leader may write. A new leader first writes a unique value, which contains its
+member id, to a special etcd key (the fence key). That write is called a take-over. The server is the writer from the
+moment the take-over is applied.
 
     IDLE --becomes leader--> TAKING --take-over applied--> HELD
       ^                        ^---take-over dropped, or an etcd client has changed the fence key
       '---- loses the leadership, from any state
 
-A standalone server is always the leader. Only the writer expires sessions, deletes containers and stores outdated
-pzxids.
+A standalone server is always the leader. Only the writer expires sessions, deletes containers and repairs pzxids that
+are out of date in the store.
 
 Invariants:
 1. Each `WriterTask` begins when this server becomes the writer, and ends as soon as the server stops being the writer.
@@ -64,9 +65,11 @@ class WriterRole(ABC):
 
     @abstractmethod
     async def acquire(self) -> bool:
-        """Waits until this server may write to the store, or until another server is known to be the leader.
+        """Waits until this server has the right to write to the store, or until another server is known to be the
+        leader.
 
-        Returns False if the store dropped this server's attempt. The tree must be loaded before the call.
+        Returns False if the write with which this server claims that right has failed. The caller can then try again.
+        The tree must be loaded before the call.
         """
 
 
@@ -74,9 +77,9 @@ _FENCE_VALUE: Final = Struct("<QQI")  # member id, nonce of the process, number 
 
 
 def writer_of(fence_value: bytes) -> int:
-    """Returns the Raft member id in a value of the fence key, which names the one server that may write.
+    """Returns the leader's Raft member id from a value of the fence key, or 0 if the value is malformed.
 
-    Returns 0 if the value is malformed.
+    The fence key is the etcd key to which each new leader writes its id.
     """
     return int(_FENCE_VALUE.unpack(fence_value)[0]) if len(fence_value) == _FENCE_VALUE.size else 0
 
@@ -120,9 +123,10 @@ class FencedRole(WriterRole):
         self._is_held = False
 
     def take_over(self) -> None:
-        """If this server is the leader, writes its id to the fence key, which names the one server that may write.
+        """Claims the right to write to the store, if this server is the Raft leader and has not claimed it yet.
 
-        This server may submit other writes once that write is applied.
+        The claim is a write of this server's id to a special etcd key, the fence key. The server submits no other write
+        until the claim is applied.
         """
         if self._permit.may_write and not self._is_taking and not self._is_held:  # invariant 2
             self._is_taking = True
@@ -136,9 +140,9 @@ class FencedRole(WriterRole):
         return self._is_held or not self._permit.may_write
 
     def fence_applied(self, token: WriteToken, revision: int) -> None:
-        """Lets this server start writing, now that the store has applied its write of the fence key.
+        """Called when the store has applied the write with which this new leader claims the right to write.
 
-        The fence key names the one server that may write. If this server is no longer the leader, it does not start.
+        The server then starts writing, unless it has lost the leadership meanwhile.
         """
         assert self._committer.fence_taken(token, revision), "a token that is not a plan must be a take-over"
         self._is_taking = False
@@ -152,26 +156,26 @@ class FencedRole(WriterRole):
             task.writer_began()
 
     def fence_dropped(self) -> None:
-        """Records that this server's write of the fence key failed, so that the caller of `acquire` can retry.
+        """Called when the write with which this new leader claims the right to write has failed.
 
-        The fence key names the one server that may write.
+        `acquire` then returns False, so that its caller can try again.
         """
         self._is_taking = False
         self._is_known.set()
 
     def check_fence(self) -> None:
-        """Writes the fence key again if this leader has lost the right to write, for example to an etcd client.
+        """Claims the right to write again, if this server has lost that right although it is still the Raft leader.
 
-        The fence key names the one server that may write.
+        That happens, for example, if an etcd client overwrites the fence key, which holds the leader's id.
         """
         if self._is_held and self._committer.is_deposed:
             self._take_back()
 
     def fence_seen(self, value: bytes) -> None:
-        """Writes the fence key again if an etcd client has overwritten it while this server is the leader.
+        """Restores the fence key, which holds the leader's id, if an etcd client has overwritten it.
 
-        The fence key names the one server that may write, and followers read it to find that server. Waiting until a
-        write is refused is not enough, because this server may have nothing to write.
+        Only the leader does so. It must not wait until one of its own writes fails: it may have nothing to write, and
+        the followers need the key to know where to forward their writes.
         """
         if self._is_held and value != self._committer.fence_value:
             self._committer.lose_fence()
@@ -185,7 +189,7 @@ class FencedRole(WriterRole):
     def store_writable(self) -> None:
         """Resumes writing after the disk was full, and notifies each `WriterTask`.
 
-        First retries a failed write of the fence key, which names the one server that may write.
+        If the full disk has cost this leader its right to write, the leader first claims that right again.
         """
         self.store_progressed()
         if self._is_held:
@@ -193,10 +197,10 @@ class FencedRole(WriterRole):
                 task.writes_resumed()
 
     def store_progressed(self) -> None:
-        """Writes the fence key again if an overloaded store has dropped writes and this leader may no longer write.
+        """Claims the right to write again, if this leader lost it because the overloaded store dropped writes.
 
-        The fence key names the one server that may write. This method is called after each batch of applied revisions,
-        because the store does not report the end of an overload.
+        The store does not report the end of an overload, so this method is called after each batch of applied
+        revisions.
         """
         self.check_fence()
         if self._take_over_count:
@@ -205,10 +209,11 @@ class FencedRole(WriterRole):
     # Changes of leader
 
     def is_under(self, fence_value: bytes) -> bool:
-        """Returns whether this server is the leader and `fence_value` is the value that it last put in the fence key.
+        """Returns whether this server is the leader, and `fence_value` identifies its current period as the leader.
 
-        The fence key names the one server that may write. A follower sends the key's value with its forwarded requests,
-        possibly before the leader has applied that value.
+        Each new leader writes a unique value to an etcd key, the fence key. A follower sends that value with its
+        forwarded requests, to show which leader they are meant for. The result can be True before the leader has
+        applied its own write of the value.
         """
         return self._permit.may_write and fence_value == self._committer.fence_value
 

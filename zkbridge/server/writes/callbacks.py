@@ -131,9 +131,10 @@ class ClientWrite(PendingWrite):
 
 @final
 class UnconfirmedReply(PendingWrite):
-    """A callback for a reply, usually an error, that is valid only if the writes in flight succeed.
+    """A callback for a reply that is correct only if the writes in flight succeed.
 
-    If those writes succeed, the reply is sent. Otherwise the request is validated again.
+    An example is NodeExists for a znode that is still being created. If the writes succeed, the reply is sent.
+    Otherwise the request is validated again.
     """
 
     __slots__ = ("_client", "_owner", "_pending")
@@ -168,8 +169,8 @@ class UnconfirmedReply(PendingWrite):
 class ClientWaiter(PendingWrite):
     """A callback that retries a client's request when the write in flight that blocks the request has finished.
 
-    Create the callback only if `Pending.begin_wait` returns True. The callback never answers the request, because other
-    code may have submitted the request meanwhile.
+    A request needs only one such callback at a time, so create it only if `Pending.begin_wait` returns True. The
+    callback itself sends no reply, because the request may already have been submitted by the time it runs.
     """
 
     __slots__ = ("_client", "_owner", "_pending")

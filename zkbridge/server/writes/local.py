@@ -45,9 +45,9 @@ class WriteHandler(ABC):
 
     @abstractmethod
     def take_waiting(self) -> list[Connection]:
-        """Returns and forgets the connections whose writes waited because this server could not write.
+        """Returns the connections whose writes were postponed while this server could not write to the store.
 
-        The caller retries those writes.
+        The handler forgets these connections, so the caller has to retry their writes.
         """
 
 

@@ -104,9 +104,10 @@ class WriteRequests:
     def plan(self, opcode: int, frame: bytes, context: PlanContext, received_ms: int) -> Plan | FailedMulti | int:
         """Decodes and validates a write request, and returns its etcd operations as a `Plan`.
 
-        Otherwise returns a failed multi, an error code, or MUST_WAIT if the request has to wait. Requests that arrived
-        in the same millisecond share one reading of the wall clock.
+        An invalid request gives an error code, or a `FailedMulti` for a multi. MUST_WAIT means that the caller has to
+        try again after the writes in flight.
         """
+        # Requests that arrived in the same millisecond share one reading of the wall clock.
         if received_ms != self._received_ms:
             self._received_ms = received_ms
             self._now_ms = wall_ms()
