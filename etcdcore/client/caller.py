@@ -1,9 +1,10 @@
 """Makes a client's gRPC calls, with the retries and auth token renewal of etcd's Go client (clientv3).
 
-A read is retried while no server is available. A write is retried only if no server can have received the write. A call
-that a learner refuses is retried on other endpoints. After a timeout the client switches endpoints, because a server
-can answer pings while its disk hangs. This module does not retry streams, because only a stream's user knows where to
-resume.
+- A read is retried while no server is available.
+- A write is retried only if no server can have received the write.
+- A call that a Raft learner refuses is retried on other endpoints.
+- After a timeout the client switches endpoints, because a server with a hung disk can still answer pings.
+- Streaming calls are not retried. Only the code that uses a stream knows where to resume.
 
 Source: etcd client/v3/retry.go, retry_interceptor.go.
 """
@@ -29,9 +30,10 @@ from etcdcore.rpc.status import EtcdError
 
 ATTEMPTS_MAX: Final = 100
 LEARNER_ATTEMPTS_MAX: Final = 8
-"""The limit on attempts for a call that learners keep refusing.
+"""How many times the client tries a call that is refused because the endpoint is a Raft learner.
 
-It is about the size of the largest sensible cluster, so that a call fails soon if every endpoint is a learner.
+Each attempt goes to the next endpoint. The limit is about the size of the largest sensible cluster, so the call fails
+soon if every endpoint is a learner.
 """
 RETRY_PAUSE_S: Final = 0.025
 _AUTHENTICATE: Final = "/etcdserverpb.Auth/Authenticate"
@@ -68,7 +70,7 @@ class Caller:
         return await self._call(path, request, timeout_s, False)
 
     async def open_stream(self, path: str, needs_leader: bool = False) -> Stream:
-        """Opens a stream that carries the user's auth token."""
+        """Opens a streaming call with the user's auth token. With `needs_leader`, the call requires a Raft leader."""
         if self._user and not self._token:
             await self._log_in()
         metadata = self._metadata()

@@ -140,7 +140,7 @@ class Client:
     async def lease(self, ttl_s: int) -> AsyncIterator[KeptLease]:
         """Grants a lease, keeps it alive during the `async with` block, and revokes it afterwards.
 
-        If the lease is lost, the block is cancelled and LeaseLost is raised.
+        If the lease expires or is revoked meanwhile, the code in the block is cancelled and LeaseLost is raised.
         """
         async with kept_lease(self._caller, ttl_s) as lease:
             yield lease
@@ -151,8 +151,9 @@ class Client:
     async def lock(self, name: Text, *, ttl_s: int = 60) -> AsyncIterator[bytes]:
         """Holds a distributed lock during the `async with` block.
 
-        Yields a key that exists while the lock is held, so a transaction can check in a compare that the lock is still
-        held. If the lock is lost, the block is cancelled and LeaseLost is raised.
+        Yields the lock's etcd key, which exists only while the lock is held. To write only under the lock, make the
+        transaction check that this key exists. If the lock is lost, the code in the block is cancelled and LeaseLost is
+        raised.
         """
         async with self.lease(ttl_s) as lease, held_lock(self._caller, name, lease.lease_id) as key:
             yield key

@@ -102,11 +102,11 @@ class _RemoteStream(Stream):
 
 
 def _check_cancelled() -> None:
-    """Raises EtcdError unless the current task is being cancelled. Called after grpcio has raised CancelledError.
+    """Converts grpcio's CancelledError into an EtcdError if only the gRPC call, not the asyncio task, was cancelled.
 
-    grpcio raises CancelledError both when the task is cancelled and when only the gRPC call is. The call's own state
-    cannot distinguish the two cases, because that state is updated late while a message is in flight.
+    grpcio raises the same exception in both cases. If the task is being cancelled, this function returns normally.
     """
+    # The task is checked, not the gRPC call, because grpcio updates the call's state late while a message is in flight.
     task = asyncio.current_task()
     if task is None or not task.cancelling():
         raise unavailable("the call was cancelled") from None
@@ -147,7 +147,7 @@ class RemoteChannel(Channel):
     def try_another(self) -> None:
         """Switches to the next endpoint, unless no call has used the current endpoint yet.
 
-        Several calls that fail together therefore cause only one switch.
+        Without that condition, several calls that fail together on one endpoint would each cause a switch.
         """
         if self._is_current_tried:
             self._is_current_tried = False

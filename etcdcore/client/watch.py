@@ -139,7 +139,10 @@ class Watch:
         return response
 
     async def _prepare_retry(self, error: EtcdError) -> None:
-        """Prepares a retry after `error` by renewing the token or switching endpoints. Re-raises a permanent error."""
+        """Prepares to reopen the watch after `error`, by renewing the auth token or by switching to another endpoint.
+
+        Raises `error` if a retry cannot help.
+        """
         if self._stream is not None:
             self._stream.cancel()
             self._stream = None

@@ -1,13 +1,12 @@
 """The client side of one HTTP/2 connection. Requests are sent through `output`; responses go to a `ResponseListener`.
 
-The module reuses the server's classes, whose names take the server's point of view. In a `Stream`, "request" means
-whatever the peer sends, which for a client is the response.
+The module reuses classes that were named for the server side. For example, on a client `Stream.is_request_ended` means
+that the response has ended.
 
 Invariants:
 1. `receive_bytes` never raises. A protocol violation ends the stream, or ends the connection and sets `is_broken`.
-2. The listener is notified of a stream's end once, by `response_ended` or `stream_reset`, unless the client reset the
-   stream.
-3. No stream is opened beyond the server's limit or after the server's GOAWAY.
+2. The listener is notified exactly once when a stream ends, except for streams that the client itself cancels.
+3. No stream is opened beyond the server's limit on concurrent streams, or after the server's GOAWAY.
 """
 
 from abc import ABC, abstractmethod
@@ -79,7 +78,7 @@ class ResponseListener(ABC):
 
     @abstractmethod
     def head_received(self, stream: Stream, head: dict[str, str]) -> None:
-        """Handles response headers or trailers. Must not modify `head`, which is shared by equal header blocks."""
+        """Handles response headers or trailers. Must not modify `head`, which is cached for later responses."""
 
     @abstractmethod
     def body_received(self, stream: Stream, data: bytes) -> None:
@@ -309,9 +308,10 @@ class ClientConnection:
             self._end(stream)
 
     def _decode(self, block: bytes) -> dict[str, str]:
-        """Decodes an HPACK header block.
+        """Decodes an HPACK header block, using a cache of earlier results.
 
-        The result is cached if the block does not modify the dynamic table. A change of the table clears the cache.
+        A block that modifies the HPACK dynamic table is not cached. It also clears the cache, because the cached blocks
+        may now mean something else.
         """
         head = self._heads.get(block)
         if head is None:

@@ -3,12 +3,12 @@
 The module reads no clock: the caller passes the time.
 
 Invariants:
-1. `receive_bytes` never raises for client input. A violation becomes a RST_STREAM, or a GOAWAY that sets `is_broken`.
+1. `receive_bytes` never raises for client input. A protocol violation is answered with RST_STREAM or GOAWAY.
 2. A client cannot send more than its flow-control windows allow.
-3. The state that a client can create is bounded: open streams, header blocks and remembered closed streams. `Credit`
-   limits the rate of frames that cost the server more than the client.
-4. The listener gets `stream_reset` at most once per stream, and no callback after the server itself has completed the
-   response or reset the stream. `request_ended` does not end a stream.
+3. The state that a client can create is bounded: open streams, header blocks and remembered closed streams. A token
+   bucket (`Credit`) limits the rate of frames such as PING and RST_STREAM, to prevent floods.
+4. The listener is notified of a stream's reset at most once. It gets no more callbacks for a stream after the server
+   has completed the response or has reset the stream. A stream stays open when only its request has ended.
 """
 
 from typing import Final, final
@@ -71,9 +71,10 @@ STREAMS_MAX: Final = 65_536
 """The cap on concurrent streams, even if the configured limit is higher. A stream costs about a kilobyte."""
 
 CONNECTION_WINDOW: Final = 16 << 20
-"""The flow-control window for receiving on the whole connection.
+"""The HTTP/2 flow-control window for receiving on the whole connection.
 
-The window reopens as soon as frames arrive, so it bounds no memory. The listener must limit what it buffers.
+The server sends WINDOW_UPDATEs as data arrives, without waiting for the application to process the data. This window
+therefore does not limit memory use, and the application must limit its own buffers.
 """
 
 HEADER_BLOCK_BYTES_MAX: Final = 65_536
@@ -146,7 +147,9 @@ class Connection:
         self.broken_text = ""
         self.pong_count = 0
         self.unfinished_since_ms = -1
-        """The time at which a still incomplete preface, frame or header block began to arrive, or -1 if there is none.
+        """The time at which the client began a preface, frame or header block that is still incomplete, or -1 if none.
+
+        The server uses this time to disconnect clients that send too slowly.
         """
         self._send_preface()
 
@@ -293,9 +296,9 @@ class Connection:
         self._listener.request_received(stream, head)
 
     def _receive_late_block(self, stream_id: int, block: bytes, is_end: bool) -> None:
-        """Handles a header block for a stream id that is not new. The block is either trailers or a protocol violation.
+        """Handles a HEADERS block that does not open a new stream. Normally such a block holds a request's trailers.
 
-        The block is always decoded, to keep the HPACK table in sync.
+        Even a block that is then rejected or ignored is decoded, to keep the HPACK table in sync with the client's.
         """
         fields = self._decoder.decode(block)
         stream = self.streams.get(stream_id)
@@ -436,7 +439,8 @@ class Connection:
     def _reset_after_violation(self, stream_id: int, code: int, has_ended: bool) -> None:
         """Sends RST_STREAM after a stream error, even if the stream was never opened.
 
-        `has_ended` is true if the offending frame ended the request, so that no further frames can be in flight.
+        `has_ended` is True if the offending frame had the END_STREAM flag. Otherwise more frames of this stream may be
+        in flight, and the server will ignore them.
         """
         stream = self.streams.get(stream_id)
         if stream is not None:

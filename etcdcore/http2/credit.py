@@ -1,4 +1,4 @@
-"""Flood protection: a token bucket for frames that make the server work without advancing a request."""
+"""Protects the HTTP/2 server from floods of frames such as PING, SETTINGS and RST_STREAM, with a token bucket."""
 
 from typing import Final, final
 
@@ -7,18 +7,18 @@ from etcdcore.http2.codes import ENHANCE_YOUR_CALM, ConnectionViolation
 CREDIT_MAX: Final = 10_000
 CREDIT_PER_MS: Final = 1
 CREDIT_PER_RESPONSE: Final = 10
-"""The credit that a sent response adds to the connection's token bucket, which protects against frame floods.
+"""The number of tokens that each sent response adds to the connection's token bucket, which limits frame floods.
 
-Pings, settings, resets, and empty or refused frames each cost at least one credit. Elapsed time refills the bucket too.
-A client that pings once per round trip, as Go's client does, therefore never empties the bucket. A flooding client is
-disconnected within a few tenths of a second.
+Pings, settings, resets, and empty or refused frames each cost at least one token. The bucket also refills over time. A
+client that pings after every response, as Go's client does, never empties the bucket. A flooding client empties it, and
+is disconnected, within a few tenths of a second.
 """
 
 RESET_COST: Final = 2
 CREDIT_DATA_BYTES: Final = 1024
-"""Sending a DATA frame of at least this size adds credit to the token bucket that protects against frame floods.
+"""The smallest outgoing DATA frame that refills the connection's token bucket, which limits frame floods.
 
-Smaller frames add none, because a client can provoke them by opening its flow-control window byte by byte.
+If smaller frames counted, a client could earn unlimited tokens by opening its flow-control window byte by byte.
 """
 
 

@@ -34,7 +34,7 @@ def encode_frame_start(kind: int, flags: int, length: int) -> bytes:
 
 @final
 class FrameStarts:
-    """Precomputed `encode_frame_start` results for short frames of one type and set of flags."""
+    """A lookup table, by payload length, of the first five header bytes of short frames with one type and flags."""
 
     __slots__ = ("_flags", "_kind", "_short")
 

@@ -1,17 +1,23 @@
 """Decodes HPACK header blocks (RFC 7541) and caches the decoded request headers.
 
-A gRPC client sends the same block for every call of a method. The meaning of a block depends on the dynamic table, so
-the cache must know whether a block changed the table. The decoder of the `hpack` package does not report that, which is
-why this module implements a decoder. A client that sets deadlines inserts each new `grpc-timeout` value into the table
-and so misses the cache.
+A gRPC client sends the same block for every call of a method, so most blocks are found in the cache. The exception is a
+client that sets deadlines, because each new `grpc-timeout` value changes the HPACK dynamic table.
+
+The meaning of a block depends on the dynamic table, so the cache must know when the table changes. The decoder of the
+`hpack` package does not report that, which is why this module has its own decoder.
 
 Invariants:
 1. Any change of the dynamic table empties the cache.
-2. A block that changes the table is never cached, because decoding the block again must change the table again.
+2. A block that changes the table is never cached, because a cache hit would skip the change.
 3. The table is updated even if the block's request is refused. An undecodable block ends the connection.
 
-Example: `[insert a: 1]` is decoded but not cached (table: a). `[index 62]` means a: 1 and is cached. `[insert b: 2]`
-empties the cache (table: b, a). Now `[index 62]` is decoded again and means b: 2.
+Example (index 62 is the newest entry of the dynamic table):
+
+    block          meaning   table   cache
+    insert a: 1    a: 1      a       stays empty
+    index 62       a: 1      a       stores this block
+    insert b: 2    b: 2      b, a    is emptied
+    index 62       b: 2      b, a    stores this block
 """
 
 from typing import Final, final

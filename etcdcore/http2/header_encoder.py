@@ -22,14 +22,17 @@ _STATIC_NAMES: Final[dict[bytes, int]] = {
 }
 
 TABLE_CLOSED: Final = b"\x20"
-"""The HPACK instruction that sets the size of the dynamic table to 0.
+"""The HPACK instruction (the byte 0x20) that sets the size of the dynamic table to 0.
 
-It is sent at the start of the next header block after the peer has reduced its table size.
+If the peer lowers SETTINGS_HEADER_TABLE_SIZE, the encoder sends this instruction and stops using the table.
 """
 
 
 def encode_integer(value: int, mask: int, first: int) -> bytes:
-    """Encodes a prefixed integer (RFC 7541 §5.1). `mask` selects the prefix bits; `first` has the other bits."""
+    """Encodes an HPACK integer with an N-bit prefix (RFC 7541 §5.1).
+
+    `mask` is 2**N - 1. `first` holds the flag bits that share the first byte with the prefix.
+    """
     if value < mask:
         return bytes([first | value])
     encoded = bytearray([first | mask])
@@ -97,7 +100,10 @@ class HeaderEncoder:
             self._encoded.clear()
 
     def encode(self, response: ResponseFields) -> bytes:
-        """Returns the header block for `response`. Every returned block must be sent, in the order of the calls."""
+        """Encodes headers or trailers as an HPACK block.
+
+        Encoding can change the dynamic table, so the caller must send every block, in the order of encoding.
+        """
         block = self._encoded.get(response)
         if block is not None:
             return block

@@ -1,13 +1,13 @@
 """The sending half of an HTTP/2 connection: queues frames and applies flow control.
 
-Control frames are queued at once. Data waits until the flow-control windows and the socket allow sending. A stream with
-much waiting data is marked `is_throttled`, which asks its producer to pause. `take_drained` returns the streams whose
-producers may resume.
+Control frames are queued at once. Data waits until the flow-control windows and the socket allow sending. When a stream
+has too much unsent data, the code that writes to the stream (its producer) is asked to pause. The producer resumes when
+most of that data has been sent.
 
 Invariants:
 1. No frame exceeds a flow-control window.
 2. Header blocks are encoded in the order in which they are sent, because the peer decodes them in that order.
-3. A stream with pending data and a positive window is in `_ready`.
+3. Every stream with unsent data and an open flow-control window is in the round-robin send queue (`_ready`).
 """
 
 from typing import Final, final
@@ -88,8 +88,7 @@ class Output:
         self._ready: Final[dict[int, Stream]] = {}
         """The streams with unsent data and an open flow-control window, in round-robin order."""
         self.drained: list[Stream] = []
-        """The paused streams that, since the last `take_drained`, have sent enough data for their producers to resume.
-        """
+        """The streams whose writers were paused by backpressure and must now be notified that they can write again."""
         self._has_answered = False
 
     # Control frames and windows
@@ -323,9 +322,10 @@ class Output:
             self._is_held = True
 
     def _ended(self, stream: Stream) -> None:
-        """Records that END_STREAM was sent.
+        """Updates a stream's state after this side has sent END_STREAM.
 
-        A server also resets the stream if the client is still sending the request (RFC 9113 §8.1).
+        If a server ends its response while the client is still sending the request, the server also sends RST_STREAM to
+        stop the upload (RFC 9113 §8.1).
         """
         self._credit.earn()
         stream.has_sent_end = True
@@ -373,7 +373,7 @@ class Output:
         return has_answered
 
     def take_drained(self) -> list[Stream]:
-        """Returns the paused streams that have sent enough data for their producers to resume, and clears that list."""
+        """Returns the streams whose writers were paused by backpressure and may now resume. Each is returned once."""
         drained = self.drained
         self.drained = []
         return drained

@@ -13,7 +13,8 @@ from etcdcore.http2.header_field import HeaderField
 class RequestHead:
     """The validated headers of an HTTP/2 request.
 
-    Requests with identical header blocks share one instance, so no attribute but `plan` may be modified.
+    Requests with identical header blocks share one instance, so treat it as read-only. The one exception is `plan`,
+    where the server caches how it routes these requests.
     """
 
     __slots__ = ("authority", "content_length", "headers", "method", "path", "plan", "scheme")

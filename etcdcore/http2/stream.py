@@ -46,7 +46,10 @@ _CLOSED: Final = StreamState.CLOSED
 @final
 @mypyc_attr(native_class=True)
 class Stream:
-    """The state of one HTTP/2 stream. Only the connection modifies it, except that the application may set `user`."""
+    """The state of one HTTP/2 stream.
+
+    Only the connection modifies this state. The application may attach its own object, such as a gRPC call, as `user`.
+    """
 
     __slots__ = (
         "body_bytes_left",
@@ -101,7 +104,11 @@ class Stream:
         return self.state is not _OPEN
 
     def receive_data(self, frame_bytes: int, data_bytes: int, is_end: bool) -> None:
-        """Accounts for a DATA frame, whose size is given with and without padding. Raises StreamViolation."""
+        """Deducts a received DATA frame from the flow-control window and from the expected content-length.
+
+        `frame_bytes` includes padding, and `data_bytes` does not. Raises StreamViolation if the frame exceeds either
+        limit, or if the request has already ended.
+        """
         if self.state is not _OPEN:
             raise StreamViolation(STREAM_CLOSED, "DATA after the end of the request")
         self.receive_window -= frame_bytes

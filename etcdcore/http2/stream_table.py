@@ -10,10 +10,10 @@ from etcdcore.http2.codes import PROTOCOL_ERROR, ConnectionViolation
 from etcdcore.http2.stream import Stream
 
 CLOSED_REMEMBERED_MIN: Final = 2048
-"""At least this many recently closed streams are remembered, and at most twice as many.
+"""The minimum number of recently closed streams that a connection remembers, to recognize their late frames.
 
-The older half is dropped all at once. Removing only the oldest entry would make the dict scan hundreds of deleted slots
-each time.
+Up to twice as many are kept, and then the older half is dropped at once. Dropping one entry at a time would be slow,
+because a Python dict scans its deleted slots to find the oldest entry.
 """
 
 
@@ -29,7 +29,7 @@ class StreamTable:
         self._closed: dict[int, bool] = {}
         """Maps the id of each recently closed stream to whether this side of the connection reset the stream."""
         self._closed_before: dict[int, bool] = {}
-        """The previous contents of `_closed`, which are dropped when `_closed` is full again."""
+        """The older generation of closed streams. When `_closed` is full, its entries move here and replace these."""
 
     def add(self, stream: Stream) -> None:
         self.open[stream.stream_id] = stream

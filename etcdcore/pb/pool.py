@@ -7,7 +7,10 @@ from google.protobuf.descriptor import FileDescriptor
 from google.protobuf.internal import enum_type_wrapper
 
 POOL: Final = descriptor_pool.DescriptorPool()
-"""Holds the files of the generated modules imported so far. `etcdcore.pb.files` imports all of them."""
+"""The private protobuf descriptor pool for etcd's .proto files.
+
+Each generated module adds its file when it is imported. To load all files, import `etcdcore.pb.files`.
+"""
 
 
 def define(serialized: bytes, names: dict[str, Any]) -> FileDescriptor:

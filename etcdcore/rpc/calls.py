@@ -124,7 +124,7 @@ class UnaryMethod(ABC):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class StreamMethod(ABC):
-    """A streaming gRPC method. A server-streaming method receives its single request as the first message."""
+    """A streaming gRPC method. If only the response is streamed, the single request arrives as an ordinary message."""
 
     __slots__ = ("path", "received_count", "sent_count")
 
@@ -146,8 +146,8 @@ Method = UnaryMethod | StreamMethod
 class MethodTable:
     """The gRPC methods of a server by path, with call statistics for the metrics.
 
-    To find the unary or the streaming methods, use the attributes `unary` and `streams`, not `isinstance`. Abstract
-    classes compiled by mypyc share one `isinstance` cache, so in interpreted code that check can give the wrong result.
+    Unary methods are in `unary` and streaming methods in `streams`. Do not distinguish the two kinds with `isinstance`,
+    which can give a wrong result for abstract classes that mypyc has compiled (they share one cache).
     """
 
     __slots__ = (
@@ -168,7 +168,7 @@ class MethodTable:
         self.unary: Final[dict[str, UnaryMethod]] = {}
         self.streams: Final[dict[str, StreamMethod]] = {}
         self.started: Final[dict[str, int]] = {}
-        """The number of started calls by path. Only the gRPC transports count them."""
+        """The number of started calls by method path. Calls through the in-process channel are not counted."""
         self.handled: Final[dict[tuple[str, int], int]] = {}
         """The number of ended calls by path and gRPC status code."""
         self.handling_s: dict[str, Histogram] | None = None

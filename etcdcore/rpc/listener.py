@@ -1,13 +1,12 @@
 """Serves gRPC, HTTP/2 and HTTP/1.1 on one port. The first bytes of a connection determine its protocol.
 
 Invariants:
-1. A `_Sniffer` reads the first bytes of each connection, and then passes the connection permanently to the server for
-   its protocol.
+1. The protocol of a connection is detected once (`_Sniffer`). The server for that protocol then owns the connection.
 2. A connection that has not identified its protocol within SNIFF_TIMEOUT_S is closed. For HTTP/1.1, the headers of the
    first request must arrive within that time too.
 3. The tasks of non-gRPC requests belong to the listener's task group.
-4. aiohttp takes a tenth of a second to import, so a thread imports it at the first HTTP/1.1 connection. Only HTTP/1.1
-   connections wait for the import.
+4. aiohttp, which serves HTTP/1.1, takes a tenth of a second to import. It is therefore imported in a thread when the
+   first HTTP/1.1 connection arrives. Only HTTP/1.1 connections wait for the import.
 """
 
 import asyncio
@@ -43,9 +42,9 @@ SNIFF_BYTES: Final = 3
 """Enough bytes to distinguish HTTP/2's `PRI` from every HTTP/1.1 method."""
 
 HTTP1_HEAD_BYTES_MAX: Final = 65_536
-"""The limit on how much of a connection's first HTTP/1.1 headers is buffered before aiohttp gets the connection.
+"""The most bytes that are buffered while waiting for the end of a new connection's HTTP/1.1 request headers.
 
-aiohttp refuses headers that are longer.
+At this size the connection is passed to aiohttp anyway, which refuses such long headers.
 """
 
 _HTTP1_MODULE: Final = "etcdcore.rpc.http1_server"
@@ -57,9 +56,9 @@ SWEEP_INTERVAL_S_MIN: Final = 0.05
 ALPN_PROTOCOLS: Final = ("h2", "http/1.1")
 """The protocols that a server's TLS context must offer."""
 CERTIFICATE_REFUSED: Final = b"BAD CERTIFICATE\n"
-"""The message that another member sends on connecting if it rejects the name in this member's TLS certificate.
+"""The bytes that a cluster member sends when it has dialed a peer and rejects the name in the peer's certificate.
 
-The message is sent instead of a TLS alert.
+The name is checked after the TLS handshake, so this message substitutes for a TLS alert. The peer logs the refusal.
 """
 
 
@@ -86,7 +85,10 @@ class ClientVerifier(HandshakeWitness):
 
 
 class SecondaryProtocol(Protocol):
-    """A non-HTTP protocol, such as the one between members, that shares a port and is recognized by its first bytes."""
+    """A non-HTTP protocol that shares a port with HTTP, such as the Raft peer protocol.
+
+    The listener recognizes the protocol by the first bytes of a connection.
+    """
 
     @property
     def preface(self) -> bytes:
@@ -330,9 +332,10 @@ class _Sniffer(asyncio.Protocol):
         self.abort()
 
     def _send_refusal(self, secondary: SecondaryProtocol | None) -> None:
-        """Notifies the peer that its certificate was refused, and closes the connection.
+        """Sends an error message to a peer whose TLS certificate was refused, and closes the connection.
 
-        The TLS handshake is already complete, so the refusal is a message of the `secondary` protocol, not a TLS alert.
+        It is too late for a TLS alert, because the handshake is complete. The message is therefore encoded in
+        `secondary`, the non-HTTP protocol that cluster members speak on this port.
         """
         data, self._data = self._data, b""
         if secondary is not None and self._transport is not None and not self._transport.is_closing():

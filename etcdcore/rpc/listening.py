@@ -154,9 +154,10 @@ def check_certificates(config: ServerConfig, tls: TlsConfig, port: str, urls: Se
 
 
 def check_enforceable(tls: TlsConfig, port: str) -> None:
-    """Raises ConfigError if the TLS flags ask for client certificates to be checked but lack what the check needs.
+    """Raises ConfigError if the TLS flags require client certificates, but the server could not verify them.
 
-    With such flags etcd starts and accepts every client.
+    An example is `--client-cert-auth` without `--cert-file`. etcd itself starts with such flags and then accepts every
+    client.
     """
     flags = ", ".join(_checking_flags(tls, port))
     prefix = "" if port == "client" else f"{port}-"

@@ -1,12 +1,12 @@
 """Limits the memory of a server's responses, from when they are built until the socket accepts them.
 
-A `Holder` records the memory of one connection's unsent responses, or of one response that is being built. The memory
-is full when all holders except the largest use `bytes_max` together. Large responses then wait, and only the largest
-holder may grow. One very large response therefore delays no other response, and one response can always be finished. A
-client that stops reading would block the other clients forever, so `relieve` disconnects such a client.
+Memory is counted per `Holder`, which is either one connection's unsent responses or one response that is being built.
 
-Beyond `bytes_max` there is a reserve of half that size for watch responses and small responses, such as the pages of a
-paginated range.
+- When the total reaches the limit (`bytes_max`), the building of large responses pauses.
+- The largest holder is exempt: it does not count towards the total, and it may always grow. A single huge response
+  therefore does not block the others, and at least one response can always be finished.
+- Watch responses and small responses, such as the pages of a paginated range, may exceed the limit by half.
+- A client that has stopped reading is disconnected when other responses need its memory.
 """
 
 from collections.abc import Callable
@@ -15,9 +15,9 @@ from typing import Final, final
 RESPONSE_BYTES_MAX: Final = 256 << 20
 """The default size limit of one response (`--max-response-bytes`)."""
 SMALL_SHARE: Final = 32
-"""A response counts as small while it uses less than `bytes_max / SMALL_SHARE`, which is 4 MiB by default.
+"""A response counts as small if it uses less than 1/32 of the server's memory limit for responses (4 MiB by default).
 
-When the memory limit for responses is reached, small responses may still be built from a reserve.
+When that limit is reached, large responses have to wait, but small ones may still use an additional reserve.
 """
 STALL_S: Final = 10.0
 PROGRESS_BYTES_MIN: Final = 1 << 20
@@ -57,7 +57,10 @@ class Holder:
             self.observed_s = -1.0
 
     def excuse(self, seconds: float) -> None:
-        """Gives the client `seconds` more before it counts as not reading, because the server caused that delay."""
+        """Extends the time that the client has to read its responses before it is disconnected as too slow.
+
+        Used when the server itself has delayed the response by `seconds`.
+        """
         if self.observed_s >= 0:
             self.observed_s += seconds
 
@@ -68,10 +71,7 @@ class Holder:
 
 @final
 class ResponseMemory:
-    """Tracks the total memory of one server's responses that are being built or are not sent yet.
-
-    `largest`, the connection or response that uses the most memory, may be out of date until `relieve` recomputes it.
-    """
+    """Tracks the total memory of one server's responses that are being built or are not sent yet."""
 
     __slots__ = ("bytes_max", "held_bytes", "holders", "largest")
 
@@ -80,6 +80,7 @@ class ResponseMemory:
         self.held_bytes = 0
         self.holders: Final[dict[Holder, None]] = {}
         self.largest: Holder | None = None
+        """The connection or response that uses the most memory. May be out of date if its memory has shrunk since."""
 
     @property
     def is_full(self) -> bool:
@@ -97,11 +98,10 @@ class ResponseMemory:
         return holder.held_bytes < self.bytes_max // SMALL_SHARE and self.has_reserve
 
     def relieve(self, now_s: float) -> None:
-        """Frees memory by disconnecting a client that has stopped reading, if there is one.
+        """Frees memory by disconnecting a client that has stopped reading its responses, if there is such a client.
 
-        Among several such clients, the one with the most unsent data is chosen. Only code that is waiting for memory
-        calls this method, repeatedly. A client that does not read therefore stays connected while no other response
-        needs the memory.
+        If there are several, the client with the most unsent data is disconnected. This method is called only while a
+        response is waiting for memory, so slow clients are tolerated as long as there is enough memory.
         """
         stalled: Holder | None = None
         for holder in self.holders:

@@ -3,14 +3,14 @@
 asyncio's servers do not report failed handshakes. This module awaits each handshake, so that the log shows which client
 was rejected and why, as etcd's log does.
 
-On a port that accepts both, the first byte identifies TLS, as in etcd's cmux: a TLS client starts with 0x16, and no
-HTTP request does. The byte is only peeked at, so the protocol that takes over the connection still receives it.
+On a port that accepts both kinds, the first byte identifies TLS, as in etcd's cmux: a TLS client starts with 0x16, and
+no HTTP request does. The byte is only peeked at, so the protocol that takes over the connection still receives it.
 
 Invariants:
 1. A connection that has sent nothing costs only a socket and a timer. TLS buffers are allocated at its first byte.
-2. A connection is closed if its first byte, or after that its handshake, takes longer than the timeout `patience_s`.
-3. At most `waiting_max` connections are pending, including those that are being sent a TLS alert. A further connection
-   replaces the oldest connection that has sent nothing, or is closed if there is none.
+2. A client has `patience_s` seconds to send its first byte, and the same time again to finish the handshake.
+3. At most `waiting_max` connections may be without a successful handshake. At that limit, a new connection evicts the
+   oldest connection that has sent nothing. If all have sent something, the new connection is closed.
 4. At most HANDSHAKES_PER_ITERATION handshakes start in one event-loop iteration, so a burst does not delay other
    clients.
 """
@@ -248,10 +248,10 @@ class SecurePort:
             spare.close()
 
     async def _send_alert(self, connection: socket.socket, alert: bytes) -> None:
-        """Sends a TLS alert and keeps the socket open briefly.
+        """Sends a TLS alert to a rejected client, and waits briefly before closing the socket.
 
-        The client keeps sending until it reads the alert. A closed socket would answer with a TCP reset, which discards
-        the alert.
+        The client may still be sending. A closed socket would answer with a TCP reset, and the client would then lose
+        the alert before reading it.
         """
         self._settled_count += 1
         try:

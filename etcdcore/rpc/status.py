@@ -86,9 +86,9 @@ class EtcdError(Exception):
 
     @property
     def may_have_applied(self) -> bool:
-        """True if the failed write or lease call may have taken effect, or may take effect later.
+        """Returns whether the failed write or lease call may still have taken effect, or may take effect later.
 
-        An unrecognized error gives True.
+        An error that this client does not recognize gives True, which is the safe assumption.
         """
         return self.was_sent and self.text not in _WITHOUT_EFFECT and not self.text.startswith(_TOO_LARGE_FOR_GRPC)
 

@@ -38,9 +38,9 @@ _CODE_OF_HTTP: Final = {
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class CallOwner(ResponseListener):
-    """The interface through which a gRPC call uses its client connection.
+    """The client's HTTP/2 connection, as seen by the gRPC calls that run on it.
 
-    It provides the connection's HTTP/2 state, the event loop and `flush_soon`.
+    A call uses this interface to reach the HTTP/2 state and the event loop, and to schedule a socket write.
     """
 
     __slots__ = ("connection", "loop")
@@ -77,9 +77,10 @@ class ClientCall:
         self._reader: Final = MessageReader(MESSAGE_BYTES_MAX, "gzip")
         self._messages: Final[deque[bytes]] = deque()
         self._unread_bytes = 0
-        """The bytes received while earlier messages were still unread.
+        """The number of bytes that arrived while the application still had earlier messages to read.
 
-        They are credited back to the stream's flow-control window when the application has read all messages.
+        The WINDOW_UPDATE for these bytes is withheld until the application has read all messages. A slow reader
+        therefore slows the server down.
         """
         self._waiters: Final[list[asyncio.Future[None]]] = []
         self.error: EtcdError | None = None

@@ -19,7 +19,7 @@ from etcdcore.rpc.channel import Channel, Stream
 
 @final
 class H2Channel(Channel):
-    """A gRPC channel that sends all calls over one HTTP/2 connection, until `try_another` switches to a new connection.
+    """A gRPC channel that sends all calls over one HTTP/2 connection at a time, and can fail over to another endpoint.
 
     `keepalive_s` is (ping interval, ping timeout).
     """
@@ -63,10 +63,10 @@ def connect_http2(
     keepalive_s: tuple[float, float] = (0.0, 0.0),
     check: EndpointCheck | None = None,
 ) -> Client:
-    """Returns an etcd client like that of `connect`, but uses this project's HTTP/2 client, which needs less CPU.
+    """Returns an etcd client that uses this project's HTTP/2 implementation, which needs less CPU than grpcio.
 
-    The client connects to all endpoints at once and uses the first usable endpoint in the given order. `check` examines
-    each new connection before calls use the connection. Raises OSError if the TLS files cannot be read.
+    The client dials all endpoints in parallel. Of those that work, it uses the one that comes first in `endpoints`. The
+    optional `check` can examine each new connection and reject it. Raises OSError if the TLS files cannot be read.
     """
     names = [endpoints] if isinstance(endpoints, str) else endpoints
     channel = H2Channel(names, tls, keepalive_s, check, Login(user, password))

@@ -1,13 +1,13 @@
 """Keeps one connection to an etcd cluster. Dials all endpoints at once, and uses the first usable one in list order.
 
 Invariants:
-1. At most one connection attempt runs for each endpoint. The attempt has its own task, so it continues if the call that
-   started it is cancelled. After a failure, the endpoint's next attempt waits for a backoff.
+1. At most one connection attempt runs for each endpoint. The attempt has its own task, so cancelling the gRPC call that
+   needed the connection does not cancel the attempt. A failed endpoint is retried after a backoff.
 2. Each attempt resolves the host name again. Addresses that failed, or that the client switched away from, are tried
    last.
-3. No call of the client uses a connection before the connection has passed the `EndpointCheck`.
-4. After `abandon`, a connection takes no new calls, even if there is only one endpoint: a load balancer may route the
-   next connection to another member.
+3. If the application supplies an `EndpointCheck`, a new connection must pass that check before it carries calls.
+4. When the client switches away from a server (`abandon`), new calls use a new connection. That helps even with a
+   single endpoint, because a load balancer may route the new connection to another etcd member.
 """
 
 import asyncio
@@ -30,9 +30,10 @@ from etcdcore.tls.context import make_context
 
 CHECK_TIMEOUT_S: Final = 5.0
 HEAD_START_S: Final = 0.2
-"""How long an established connection waits for endpoints that are earlier in the list and are still connecting.
+"""The head start that an endpoint gets over the next one in the client's list, when all are dialed in parallel.
 
-The wait is this time multiplied by the number of earlier endpoints.
+For example, if the third endpoint connects first, the client waits up to twice this time for the first two endpoints,
+which it prefers.
 """
 BACKOFF_S: Final = (0.1, 1.0)
 """The initial and the maximum backoff between attempts to connect to an endpoint. Each failure doubles the backoff."""
@@ -57,9 +58,10 @@ class _Candidate:
         return None if self.attempt is None or self.attempt.done() else self.attempt
 
     def in_order(self, resolved: list[str]) -> list[str]:
-        """Returns the endpoint's resolved addresses in the order in which to try them (invariant 2).
+        """Returns the IP addresses of the endpoint's host in the order in which to try them (invariant 2).
 
-        New addresses come first. The address that most recently failed, or that the client switched away from, is last.
+        Addresses that DNS has newly returned come first. An address moves to the end when connecting to it fails, or
+        when the client switches away from it.
         """
         known = [address for address in self._addresses if address in resolved]
         self._addresses = [address for address in resolved if address not in known] + known
@@ -80,7 +82,7 @@ class _Candidate:
 
 @final
 class Connector:
-    """Chooses the connection for new calls (`chosen`), and establishes one when there is none (`connect`)."""
+    """Provides the one connection on which an etcd client makes new calls, and dials the endpoints if there is none."""
 
     def __init__(
         self,
@@ -132,14 +134,17 @@ class Connector:
         return chosen
 
     def abandon(self) -> None:
-        """Stops using the current connection for new calls. Its endpoint and address get the lowest preference."""
+        """Stops using the current connection for new calls.
+
+        The next connection attempt prefers the other endpoints, and the other IP addresses of this endpoint.
+        """
         if self._chosen is not None:
             self._candidates[0].avoid(self._chosen_address)
             self._candidates = [*self._candidates[1:], self._candidates[0]]
             self._retire()
 
     async def close(self) -> None:
-        """Ends all attempts and connections."""
+        """Cancels all connection attempts and closes all connections."""
         self._is_closed = True
         for link in self._links:
             link.abort(CLOSED)
@@ -206,7 +211,10 @@ class Connector:
         raise DialError(", ".join(f"at {address} {reason}" for address, reason in sorted(reasons.items())))
 
     async def _checked(self, endpoint: Endpoint, address: str) -> LinkChannel:
-        """Connects to one address and runs the client's `EndpointCheck`, if any. Raises DialError on failure."""
+        """Connects to one address, and lets the application's `EndpointCheck`, if any, accept or reject the server.
+
+        Raises DialError if connecting fails or the server is rejected.
+        """
         context = self._certificates.loaded() if endpoint.is_secure else None
         link = await dial(endpoint, address, context, self._certificates.server_name, self._keepalive_s)
         self._links = [*[each for each in self._links if not each.lost_reason], link]

@@ -1,11 +1,11 @@
 """One HTTP/2 client connection: moves bytes between the socket and the gRPC calls on it.
 
-It is an asyncio protocol and has no task. The output of one event-loop iteration is sent in one write.
+The connection is an asyncio protocol and has no task. The output of one event-loop iteration is sent in one write.
 
 Invariants:
 1. When the connection ends, every open call fails exactly once.
-2. If the server is silent while calls are open, the client pings it, and aborts the connection if no answer comes. An
-   idle connection is not pinged, because etcd disconnects clients that do that.
+2. If the server is silent while calls are open, the client pings the server, and aborts the connection if no answer
+   comes. The client never pings without an open call, because etcd disconnects clients for such pings.
 """
 
 import asyncio
@@ -47,7 +47,11 @@ class H2Link(CallOwner):
         self._transport: asyncio.Transport | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._is_awaited = False
-        """True if a call has been opened since the server last sent anything, even if that call was then cancelled."""
+        """True if the client has started a call and has received nothing from the server since.
+
+        Cancelling the call does not clear this flag. Otherwise a series of calls that time out would keep restarting
+        the keepalive interval, and a dead server would never be detected.
+        """
         self._is_flush_due = False
         self._is_full = False
         self._is_receiving = False

@@ -42,13 +42,14 @@ class EndpointCheck(ABC):
 
     @abstractmethod
     def failed(self, endpoint: str, reason: str) -> None:
-        """Called when an attempt to connect to the endpoint has failed, or `check` has rejected all its addresses."""
+        """Called when the client cannot connect to the endpoint, or has rejected the server at every address."""
 
     @abstractmethod
     def passed(self, endpoint: str, is_chosen: bool) -> None:
         """Called when a new connection has passed `check`.
 
-        If `is_chosen`, the client uses this connection for its calls. Otherwise the connection is closed.
+        Endpoints are dialed in parallel, so several connections may pass. `is_chosen` is True for the one that the
+        client will use. The other connections are closed.
         """
 
 
@@ -119,11 +120,9 @@ class Probe:
         return status.version
 
     async def answers_progress(self, key: bytes) -> bool:
-        """Returns whether the server answers watch progress requests. etcd's gRPC proxy does not.
+        """Returns whether the server answers watch progress requests. An etcd member does; etcd's gRPC proxy does not.
 
-        The test opens a watch on `key`, which the user must be allowed to read. A server that accepts the watch id
-        chosen by the client passes at once, because etcd's proxy ignores that id. Any other server must answer a
-        progress request within `PROGRESS_TIMEOUT_S`. A slow member is thus never mistaken for a proxy.
+        The test opens a watch on `key`, so the user must be allowed to read that key.
         """
         return await self._as_user(lambda: self._watch_progress(key))
 
@@ -157,6 +156,8 @@ class Probe:
             created = decode_response(await stream.receive())
             if created.canceled:
                 raise cancel_error(created)
+            # etcd's proxy ignores the watch id that a client chooses. A server that uses the id is thus a member and
+            # passes without the timed test below, which could mistake a slow member for a proxy.
             if created.watch_id == _WATCH_ID:
                 return True
             await stream.send(rpc_pb2.WatchRequest(progress_request=rpc_pb2.WatchProgressRequest()).SerializeToString())

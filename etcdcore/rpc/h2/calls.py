@@ -1,12 +1,12 @@
 """The server side of one gRPC call, on a stream of this project's HTTP/2 server.
 
-`H2Protocol` forwards the stream's events to the call. The call owns its partly received messages, its deadline and its
-timing. The call uses its connection through the interface `CallHost`, which limits the memory of all calls together.
+The connection (`H2Protocol`) forwards the stream's events to the call. The call reassembles request messages, enforces
+its deadline and measures its duration. The connection limits the memory that all of its calls use together.
 
 Invariants:
-1. A finished call has no timer and no message reader, and its stream no longer refers to the call. A reference cycle
-   per call would keep the garbage collector busy.
-2. Every request byte that a call buffers is counted in the connection's total.
+1. When a call ends, it drops its timer and its receive buffer, and the stream drops its reference to the call.
+   Otherwise each call would leave a reference cycle for the garbage collector.
+2. Every request byte that a call buffers counts towards the connection's memory limit.
 """
 
 import asyncio
@@ -66,9 +66,10 @@ class CallHost(ConnectionListener):
 
     @abstractmethod
     def hold(self, call: "H2Call") -> bool:
-        """Queues a unary call and returns True if the connection has too many unsent responses, or other queued calls.
+        """Postpones a unary call while the client is behind in reading responses. Returns whether it was postponed.
 
-        The connection calls `call.begin` later, when the client has read enough responses.
+        A call is also postponed if earlier calls are still waiting, which keeps the calls in order. The connection
+        starts the postponed calls when the client has read enough responses.
         """
 
 
@@ -120,9 +121,10 @@ class H2Call(Call):
         self._buffered_bytes = 0
         """The request bytes that are buffered in `_reader` and `_message`."""
         self._unconsumed_bytes = 0
-        """The request bytes received while the client was not reading this call's responses.
+        """The number of request bytes that arrived while the client was not reading this call's responses.
 
-        They are credited back to the flow-control window only when the client reads again.
+        The WINDOW_UPDATE for these bytes is withheld until the client reads again. A client that does not read
+        therefore cannot send requests without limit.
         """
         self._timer: asyncio.TimerHandle | None = None
         self._started_s = 0.0
@@ -207,7 +209,7 @@ class H2Call(Call):
             self._service_raised()
 
     def _request_received(self, message: bytes) -> None:
-        """Stores the request of a unary call. The method is called only when the client has ended its stream."""
+        """Stores the request message of a unary call. The handler runs later, when the client has ended its stream."""
         if self._message is not None or self._is_complete:
             self._end(INTERNAL, "cardinality violation: a unary method has one request message")
             return

@@ -19,10 +19,10 @@ _log = get_logger()
 
 DRAIN_S_MAX: Final = 0.5
 DRAIN_BYTES_MAX: Final = 256 * 1024
-"""The limit on unread request bytes that are read and discarded before an HTTP response ends.
+"""How much of a request body the server reads and discards if the handler has responded without reading it all.
 
-DRAIN_S_MAX limits the time for this. A client that is still sending afterwards gets RST_STREAM with NO_ERROR, which
-curl reports as a failure.
+This lets the client finish its upload. A client that exceeds this size, or the time DRAIN_S_MAX, gets RST_STREAM with
+NO_ERROR, which curl reports as a failure.
 """
 
 _FAILED: Final = HttpResponse(500, {"content-type": "text/plain"}, b"internal error\n")

@@ -1,17 +1,16 @@
 """The asyncio protocol of one HTTP/2 server connection. It passes requests to the gRPC methods and the HTTP handler.
 
 The protocol runs no task, because waking a task for each call would cost more than the call itself. All output caused
-by one `data_received` is sent in one write. Output that is produced later is sent in one write per event-loop
-iteration.
+by one socket read is sent in one write. Output that is produced later is sent in one write per event-loop iteration.
 
 Invariants:
 1. Reading pauses while the socket's write buffer is full. No unary call begins while the connection has too many unsent
-   responses. The server's `ResponseMemory` counts the unsent responses.
+   responses. Unsent responses also count towards a server-wide memory limit (`ResponseMemory`).
 2. At most BUFFERED_BYTES_MAX of incomplete or waiting requests are buffered.
 3. When the connection ends, the gRPC call or HTTP request on every open stream is cancelled once.
 4. A ping is acknowledged within PING_ACK_DELAY_S.
-5. A large read is processed in steps, in order. Between steps the protocol may pause reading and yield to the event
-   loop (`etcdcore.slicing`).
+5. The data of a large socket read is processed in small steps, in order. Between steps the protocol may yield to the
+   event loop, so that one client does not delay the others.
 """
 
 import asyncio
@@ -39,17 +38,16 @@ from etcdcore.slicing import current_slicer
 _log = get_logger()
 
 OUTPUT_BACKLOG_BYTES_HIGH: Final = 8 << 20
-"""When a connection has more unsent responses than this, new unary calls wait (invariant 1)."""
+"""When a connection has more bytes of unsent responses than this, its new unary calls wait (invariant 1)."""
 
 OUTPUT_BACKLOG_BYTES_LOW: Final = 64 * 1024
-"""While the server's memory limit for responses is reached, new unary calls wait above this many unsent bytes.
+"""The stricter limit on a connection's unsent response bytes, used while the server is short of response memory.
 
-At other times the threshold of a connection is OUTPUT_BACKLOG_BYTES_HIGH.
+A connection above the limit starts no new unary calls. The normal limit is OUTPUT_BACKLOG_BYTES_HIGH.
 """
 
 INPUT_STEP_BYTES: Final = 4096
-"""The received bytes, about sixty small calls, that are processed between checks of whether to yield to the event loop.
-"""
+"""How many received bytes a connection processes before it may yield to the event loop: about sixty small calls."""
 
 CALLS_PER_STEP: Final = 64
 """How many queued calls are started, or streams cancelled, before the connection may yield to the event loop."""
@@ -69,10 +67,10 @@ UNFINISHED_MS_MAX: Final = 20_000
 """The time limit for receiving the preface, a frame or a header block, counted from its first byte."""
 
 PING_ACK_DELAY_S: Final = 0.01
-"""While calls are open, a ping acknowledgement is delayed up to this long, to share a socket write with a response.
+"""The longest time for which the server delays a PING acknowledgement, so as to send it together with a response.
 
-Go's client pings after every response. Without the delay, a call that waits for the Raft log or a read index would cost
-client and server two socket writes each.
+The delay applies only while calls are open. Go's gRPC client pings after every response, and separate acknowledgements
+would double the number of socket writes.
 """
 
 LINGER_MS: Final = 1000
@@ -321,9 +319,9 @@ class H2Protocol(CallHost):
         self.loop.call_later(LINGER_MS / 1000, transport.close)
 
     def sweep(self) -> None:
-        """Disconnects a client that is too slow to complete a frame or to answer a ping, and pings an idle client.
+        """Enforces the connection's timeouts. The server calls this method periodically.
 
-        The listener calls this method periodically.
+        Disconnects a client that takes too long to complete a frame or to answer a ping. Pings a client that is idle.
         """
         now_ms = self._now_ms()
         transport = self._transport
