@@ -69,11 +69,11 @@ def quorum_gauges(quorum: QuorumStatus) -> list[Metric]:
     """Returns the metrics that a server has only in an ensemble (docs/ensemble-monitoring.md)."""
     gauges: list[Metric] = [
         gauge("quorum_size", len(quorum.voters), "Voting members of the ensemble."),
-        gauge("zkbridge_writer_id", quorum.writer_id, "ID of the server that plans all writes; -1 if unknown."),
-        gauge("zkbridge_forwards", quorum.forwards, "Requests forwarded to the writer and not yet decided."),
-        gauge("zkbridge_forward_lag_ms", quorum.forward_lag_ms, "Age of the oldest undecided forwarded request."),
+        gauge("zkbridge_writer_id", quorum.writer_id, "ID of the server that commits all writes; -1 if unknown."),
+        gauge("zkbridge_forwards", quorum.forwards, "Requests forwarded to the leader that await a result."),
+        gauge("zkbridge_forward_lag_ms", quorum.forward_lag_ms, "Age of the oldest pending forwarded request."),
         gauge(
-            "zkbridge_forwards_waiting", quorum.forwards_waiting, "Requests from other servers that wait to be planned."
+            "zkbridge_forwards_waiting", quorum.forwards_waiting, "Requests from other servers that wait in the leader."
         ),
     ]
     if quorum.mode == OBSERVER:

@@ -55,13 +55,13 @@ class Limits:
         if operations > self.operations_max:
             return (
                 f"the write needs {operations} operations in one transaction, etcd allows {self.operations_max}: "
-                "raise etcd's --max-txn-ops and the bridge's --etcd-max-txn-ops"
+                "raise etcd's --max-txn-ops and zkbridge's --etcd-max-txn-ops"
             )
         size = write.size()
         if size > self.request_bytes_max:
             return (
                 f"the write has {size} bytes, etcd allows {self.request_bytes_max} in one request: "
-                "raise etcd's --max-request-bytes and the bridge's --etcd-max-request-bytes"
+                "raise etcd's --max-request-bytes and zkbridge's --etcd-max-request-bytes"
             )
         return ""
 

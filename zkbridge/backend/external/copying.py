@@ -140,7 +140,7 @@ async def _check_tree(source_client: Client, source: TreeLocation, final_format:
     if found.kvs[0].value != final_format:
         raise BackendError(f"{source} holds a tree whose schema version this program does not know")
     if bridges:
-        raise BackendError(f"{len(bridges)} bridges still serve the tree in {source}: stop them first")
+        raise BackendError(f"{len(bridges)} servers still serve the tree in {source}: stop them first")
     return found.header.revision
 
 

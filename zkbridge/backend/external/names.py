@@ -64,7 +64,7 @@ class Names:
                 taken = {int(name) for name in await self._read_live()}
                 free = sorted(set(range(1, BRIDGES_MAX + 1)) - taken)
                 if not free:
-                    raise BackendError(f"{BRIDGES_MAX} bridges already serve this tree, which is the limit")
+                    raise BackendError(f"{BRIDGES_MAX} servers already serve this tree, which is the limit")
                 # A random choice makes it likely that a partitioned server finds its name free when it reconnects.
                 self._name = random.choice(free)
                 if await self._put_name():
@@ -90,8 +90,8 @@ class Names:
                         self._lease_id = 0
                     if (is_gone or str(self._name) not in live) and not await self._put_name():
                         raise BackendError(
-                            f"bridge {self._name} had no contact with etcd for over {BRIDGE_LEASE_S} s, and another "
-                            "bridge has taken its name; restart it"
+                            f"server {self._name} had no contact with etcd for over {BRIDGE_LEASE_S} s, and another "
+                            "server has taken its name; restart it"
                         )  # invariant 2
                     self._report_live(live | {str(self._name)})
                 except (EtcdError, TimeoutError) as error:

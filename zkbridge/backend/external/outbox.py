@@ -144,7 +144,7 @@ class Outbox:
                 tokens.append(write.token)
         if tokens and not self._arrivals.made(revision, tokens):
             if self._arrivals.was_skipped(revision):
-                self._reload(f"the watch skipped revision {revision}, which this bridge wrote")
+                self._reload(f"the watch skipped revision {revision}, which this server wrote")
             self.overtaken(tokens)
         for chain in chains:
             for write in chain:

@@ -31,8 +31,8 @@ WATCH_STALL_S: Final = 3.0
 The disk of the member that serves the watch may be hanging.
 """
 HINT_OUT_OF_STEP: Final = (
-    "the bridge reloads the tree; either etcd, or a proxy in between, lost watch events and needs an upgrade, or an "
-    "etcd client wrote below the bridge's prefix"
+    "the server reloads the tree; either etcd, or a proxy in between, lost watch events and needs an upgrade, or an "
+    "etcd client wrote below the tree's prefix"
 )
 _PUT: Final = 0
 

@@ -274,13 +274,13 @@ class EtcdBackend(ExternalBackend):
         if self._cluster_id not in (0, header.cluster_id):
             raise BackendError(
                 f"etcd answers as cluster {header.cluster_id:x}, it was {self._cluster_id:x}: the endpoints lead to "
-                "another cluster, or it was recreated; restart the bridge if that is intended"
+                "another cluster, or it was recreated; restart this server if that is intended"
             )
         self._cluster_id = header.cluster_id
         if header.revision < known:
             raise BackendError(
                 f"etcd's revision went back from {known} to {header.revision}: a backup was restored; start "
-                "the bridge again, and let every ZooKeeper client open a new session"
+                "this server again, and let every ZooKeeper client open a new session"
             )  # invariant 1
         self._revision = header.revision
         self._record_contact()

@@ -32,7 +32,7 @@ def refusal_of(version: str) -> str:
         return ""
     return (
         f"etcd {version} is too old, the minimum is {minimum}: its watches can lose events or report progress ahead of "
-        "them, so a bridge would miss acknowledged writes; upgrade etcd"
+        "them, so a server would miss acknowledged writes; upgrade etcd"
     )
 
 

@@ -153,4 +153,4 @@ def test_a_foreign_key_below_the_prefix_is_left_behind(tmp_path, key):
 def test_a_tree_that_a_bridge_serves_is_refused(tmp_path):
     source = store_with(tmp_path / "source", {**TREE, "/zk/b17": b"", "/zk/backup": b""})
     code, output = copy(source, tmp_path / "target")
-    assert code == 1 and "1 bridges still serve" in output
+    assert code == 1 and "1 servers still serve" in output
