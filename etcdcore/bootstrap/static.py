@@ -1,11 +1,11 @@
 """Bootstraps a member from etcd's `--initial-cluster` and `--initial-cluster-state` flags.
 
-    new        the listed members form a cluster; all derive the same ids from the same flags
-    existing   `member add` has added this member, which asks its peers for its member id and the cluster id
+- State `new`: the listed members form a cluster. Each of them derives the cluster id and the member ids from the flags.
+- State `existing`: this member was added with `member add`, and asks its peers for its member id and the cluster id.
 
-An initial member that lost its data directory would return under its old id, without its votes and its log. So with
-`new`, a member first asks its peers whether its id has been used before. Source: etcd server/etcdserver/bootstrap.go,
-cluster_util.go.
+In state `new`, a member first asks its peers whether its id has been used before. Otherwise a member that lost its data
+directory would rejoin under its old id, without its votes and its log.
+Source: etcd server/etcdserver/bootstrap.go, cluster_util.go.
 """
 
 import asyncio
@@ -97,10 +97,10 @@ async def begin(config: ServerConfig) -> MemberConfig:
 def _join(
     config: ServerConfig, initial_members: Sequence[InitialMember], own: InitialMember, known: Sequence[JoinedCluster]
 ) -> JoinedCluster:
-    """Returns the running cluster that this member is to join, including this member's id. Raises ConfigError.
+    """Returns the running cluster to join, with `member_id` set to this member's id.
 
-    `known` holds the cluster as each peer has reported it. The first report whose members have the same peer URLs as in
-    --initial-cluster is used.
+    `known` holds one description of the cluster from each peer that answered. The result is the first description whose
+    peer URLs match --initial-cluster. Raises ConfigError if none matches.
     """
     if not known:
         raise ConfigError(
@@ -133,7 +133,7 @@ async def ask_others(
 ) -> dict[str, JoinedCluster]:
     """Fetches `/members` from all URLs of `others`, and returns the reported cluster for each URL that answered.
 
-    A failure is logged only if its URL is not yet in `logged_urls`. A caller that polls thus logs each URL once.
+    Logs a failure only once for each URL: this function records the URLs that it has logged in `logged_urls`.
     """
     async with asyncio.TaskGroup() as group:
         urls = [url for one in others for url in one.peer_urls]

@@ -1,1 +1,4 @@
-"""The `etcdcore` command and its subcommands. Start with `main`. It may import every other package of etcdcore."""
+"""The `etcdcore` command and its subcommands.
+
+Start reading at the module `main`. This package may import every other package of etcdcore.
+"""

@@ -1,7 +1,6 @@
-"""Accepts a subcommand's flags before its name, as cobra (etcd's command line library) does.
+"""Accepts a subcommand's flags before the subcommand's name, as cobra (etcd's command line library) does.
 
-`gateway --endpoints=a:1 start` means `gateway start --endpoints=a:1`. A flag without `=` always consumes the next
-argument, because the flag's type is unknown until the subcommand is found. Source: cobra command.go, stripFlags.
+`gateway --endpoints=a:1 start` means `gateway start --endpoints=a:1`. Source: cobra command.go, stripFlags.
 """
 
 from typing import Final
@@ -27,5 +26,6 @@ def subcommand_first(arguments: list[str]) -> list[str]:
             return arguments
         if not argument.startswith("-") or argument == "-":
             return [argument, *arguments[:index], *arguments[index + 1 :]]
+        # A flag's type is unknown until the subcommand is found, so assume that a flag without `=` takes a value.
         index += 1 if "=" in argument else 2
     return arguments

@@ -60,9 +60,9 @@ def run(settings: Settings) -> int:
 
 
 def _causes(error: Exception) -> list[Exception]:
-    """Returns the individual errors in an exception or a nested exception group, for logging.
+    """Flattens `error`, which may be a nested exception group, into a list of errors to log.
 
-    Startup, storage and OS errors are expected. Any other error in a group is a bug and is raised again.
+    If a group contains anything but startup, storage and OS errors, that is a bug, and those other errors are raised.
     """
     if not isinstance(error, ExceptionGroup):
         return [error]

@@ -269,8 +269,8 @@ async def _serve_proxy(proxy: "GrpcProxy", channel: "RemoteChannel", interval_s:
 def _check_proxy_certificate(cert_file: str) -> str:
     """Checks the certificate with which the gRPC proxy connects to etcd. Returns an error message, or an empty string.
 
-    The certificate must be readable and must have no common name. With authentication enabled, etcd would treat all
-    clients of the proxy as the user of that name. etcd's own proxy has the same rule.
+    The certificate must be readable and, as for etcd's own proxy, must have no common name. With authentication
+    enabled, etcd takes the common name as a user name, so all clients of the proxy would act as that user.
     """
     from cryptography import x509
 
@@ -312,7 +312,10 @@ def _announce(what: str, host: str, done: "asyncio.Future[int]") -> None:
 
 
 def _run(work: Coroutine[Any, Any, None]) -> None:
-    """Runs `work` until SIGTERM or SIGINT. A failure to start prints one line and exits with status 1."""
+    """Runs a proxy's coroutine until SIGTERM or SIGINT.
+
+    If the proxy cannot start, prints the error and exits with status 1.
+    """
     import uvloop
 
     from etcdcore.logs.setup import set_up_logs

@@ -1,11 +1,14 @@
 """An asyncio etcd client that works with an in-process server or with any etcd over gRPC.
 
-Start with `client`, which has the calls. `requests` builds the request messages, and `watch`, `lease`, `concurrency`
-and `admin` implement groups of calls. `caller` retries calls and renews auth tokens. It sends them through one of three
-channels (`rpc.channel`): `rpc.local` (in-process), `remote` (grpcio) or `h2` (our own, cheaper HTTP/2 client).
-Responses are etcd's protobuf messages.
+- `client`: the `Client` class, whose methods return etcd's protobuf messages. Start reading here.
+- `requests`: builders for the request messages.
+- `watch`, `lease`, `concurrency`, `admin`: watches, leases, locks and elections, and administration.
+- `caller`: retries and auth token renewal.
+- `remote`: the transport that uses grpcio. grpcio is imported on the first call of `connect`.
+- `h2`: our own HTTP/2 transport, which needs less CPU than grpcio.
 
-The package imports `rpc`, `http2`, `tls` and `pb`, never a member or a server. grpcio loads on first use of `connect`.
+The transports implement the interface in `rpc.channel`. The in-process transport is in `rpc.local`.
+The package imports `rpc`, `http2`, `tls` and `pb`, but no code of the Raft member or the server.
 """
 
 from typing import TYPE_CHECKING

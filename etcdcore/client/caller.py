@@ -30,10 +30,9 @@ from etcdcore.rpc.status import EtcdError
 
 ATTEMPTS_MAX: Final = 100
 LEARNER_ATTEMPTS_MAX: Final = 8
-"""How many times the client tries a call that is refused because the endpoint is a Raft learner.
+"""The maximum number of attempts for a call that Raft learners refuse. Each attempt goes to the next endpoint.
 
-Each attempt goes to the next endpoint. The limit is about the size of the largest sensible cluster, so the call fails
-soon if every endpoint is a learner.
+Few clusters have more members than this. The limit is low so that the call fails soon if every endpoint is a learner.
 """
 RETRY_PAUSE_S: Final = 0.025
 _AUTHENTICATE: Final = "/etcdserverpb.Auth/Authenticate"
@@ -62,7 +61,7 @@ class Caller:
     async def write(
         self, path: str, request: Message, kind: type[Response], timeout_s: float | None = None
     ) -> Response:
-        """Makes a mutating call, which is retried only if it cannot have reached a server."""
+        """Makes a mutating call. The call is retried only if it is certain that no server has received it."""
         return kind.FromString(await self._call(path, request.SerializeToString(), timeout_s, False))
 
     async def write_encoded(self, path: str, request: bytes, timeout_s: float) -> bytes:
@@ -70,7 +69,10 @@ class Caller:
         return await self._call(path, request, timeout_s, False)
 
     async def open_stream(self, path: str, needs_leader: bool = False) -> Stream:
-        """Opens a streaming call with the user's auth token. With `needs_leader`, the call requires a Raft leader."""
+        """Opens a streaming call with the user's auth token.
+
+        With `needs_leader`, the server fails the call if the server has no Raft leader.
+        """
         if self._user and not self._token:
             await self._log_in()
         metadata = self._metadata()
@@ -83,16 +85,16 @@ class Caller:
         self._channel.try_another()
 
     def switch_once(self, switch_count: int) -> None:
-        """Switches to another endpoint after a failed call, unless the client has switched since that call began.
+        """Switches to another endpoint after a failed call. Calls that fail together cause only one switch.
 
-        `switch_count` is the value that `self.switch_count` had when the call began. Without this check, two calls that
-        fail together would switch twice, which with two endpoints leads back to the failed endpoint.
+        Pass the value that `self.switch_count` had when the failed call began.
         """
+        # With two endpoints, a second switch would lead back to the endpoint that failed.
         if self.switch_count == switch_count:
             self.try_another()
 
     async def renew_token_for(self, error: EtcdError) -> bool:
-        """Renews the auth token and returns True if `error` means that the token is missing, invalid or outdated."""
+        """If `error` reports a missing, invalid or outdated auth token, renews the token. Returns whether it did so."""
         if not self._is_token_error(error):
             return False
         await self.renew_token()

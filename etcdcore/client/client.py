@@ -1,4 +1,4 @@
-"""The `Client` class. `connect`, `connect_http2` and an embedded server (`Etcd.client`) provide instances."""
+"""The `Client` class. To get an instance, call `connect`, `connect_http2`, or `Etcd.client` of an embedded server."""
 
 from __future__ import annotations
 
@@ -133,7 +133,7 @@ class Client:
         return Renewals(self._caller)
 
     async def lease_keep_alive(self, lease_id: int) -> None:
-        """Renews a lease every third of its TTL until cancelled. Raises LeaseLost."""
+        """Renews a lease at intervals of TTL / 3 until the task is cancelled. Raises LeaseLost."""
         await keep_alive(self._caller, lease_id)
 
     @asynccontextmanager
@@ -151,9 +151,9 @@ class Client:
     async def lock(self, name: Text, *, ttl_s: int = 60) -> AsyncIterator[bytes]:
         """Holds a distributed lock during the `async with` block.
 
-        Yields the lock's etcd key, which exists only while the lock is held. To write only under the lock, make the
-        transaction check that this key exists. If the lock is lost, the code in the block is cancelled and LeaseLost is
-        raised.
+        Yields the lock's etcd key, which exists only while the lock is held. A transaction can check that this key
+        exists, so that its writes fail once the lock is lost. If the lock is lost, the code in the block is cancelled
+        and LeaseLost is raised.
         """
         async with self.lease(ttl_s) as lease, held_lock(self._caller, name, lease.lease_id) as key:
             yield key

@@ -17,7 +17,10 @@ UNLOCK_TIMEOUT_S: Final = 5.0
 
 @asynccontextmanager
 async def held_lock(caller: Caller, name: Text, lease_id: int) -> AsyncIterator[bytes]:
-    """Holds a lock under a lease that the caller keeps alive, and yields the lock's key. See `Client.lock`."""
+    """Holds the lock `name` during the `async with` block, and yields the lock's etcd key.
+
+    The key is attached to the lease `lease_id`. This function does not renew that lease; `Client.lock` does.
+    """
     request = v3lock_pb2.LockRequest(name=encode(name), lease=lease_id)
     answer = await caller.write(_LOCK + "Lock", request, v3lock_pb2.LockResponse)
     try:

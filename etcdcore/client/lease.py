@@ -19,9 +19,9 @@ REOPEN_PAUSE_S: Final = 0.5
 """The pause before reopening a broken keepalive stream, as in clientv3."""
 REVOKE_TIMEOUT_S: Final = 5.0
 RENEWAL_BATCH_MAX: Final = 500
-"""The maximum number of lease renewals that are sent before their responses are read.
+"""The maximum number of lease renewals that the client sends before it reads their responses.
 
-This many requests, and their responses, fit into the stream's HTTP/2 flow-control windows.
+The limit keeps a batch and its responses within the stream's HTTP/2 flow-control windows.
 """
 
 
@@ -109,7 +109,7 @@ class Renewals:
 
 
 async def keep_alive(caller: Caller, lease_id: int) -> None:
-    """Renews a lease every third of its TTL, reconnecting as needed.
+    """Renews a lease at intervals of TTL / 3, reconnecting as needed.
 
     Raises LeaseLost if the server no longer has the lease, or if a whole TTL passes without a successful renewal.
     """

@@ -102,9 +102,9 @@ class _RemoteStream(Stream):
 
 
 def _check_cancelled() -> None:
-    """Converts grpcio's CancelledError into an EtcdError if only the gRPC call, not the asyncio task, was cancelled.
+    """Handles a CancelledError from grpcio, which can mean that the gRPC call or the asyncio task was cancelled.
 
-    grpcio raises the same exception in both cases. If the task is being cancelled, this function returns normally.
+    Returns if the current task is being cancelled. Otherwise raises EtcdError for the cancelled call.
     """
     # The task is checked, not the gRPC call, because grpcio updates the call's state late while a message is in flight.
     task = asyncio.current_task()
@@ -145,9 +145,9 @@ class RemoteChannel(Channel):
         return _RemoteStream(self._channel().stream_stream(path)(metadata=tuple(metadata.items())))
 
     def try_another(self) -> None:
-        """Switches to the next endpoint, unless no call has used the current endpoint yet.
+        """Switches to the next endpoint if a call has used the current one.
 
-        Without that condition, several calls that fail together on one endpoint would each cause a switch.
+        Several calls that fail together on one endpoint thus cause only one switch.
         """
         if self._is_current_tried:
             self._is_current_tried = False

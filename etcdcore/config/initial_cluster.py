@@ -6,9 +6,9 @@ from typing import Final
 from etcdcore.config.urls import parse_url
 
 SALT_BITS: Final = 32
-"""The number of low bits of the cluster id that `InitialMember.salt` changes.
+"""The width in bits of the salt, a random number that is mixed into the low bits of a new cluster's id.
 
-The other bits depend only on the initial members.
+The other bits of the cluster id depend only on the initial members.
 """
 
 
@@ -52,7 +52,7 @@ class JoinedCluster:
 class Roster:
     """The list of all cluster members, as given in this member's configuration.
 
-    All members must be configured with the same member names. The URLs for a name may differ between configurations.
+    Every member's configuration must list the same names, but may give different URLs for them.
     """
 
     own_name: str

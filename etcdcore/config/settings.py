@@ -52,15 +52,15 @@ class MemberConfig:
     name: str = "default"
     tick_ms: int = 100
     election_ticks: int = 10
-    """A voter starts an election after one to two times this many ticks without a message from a leader."""
+    """The minimum election timeout, in ticks. The actual timeout is random, between this value and twice this value."""
     commit_interval_ms: int = 100
     """The longest time that writes stay uncommitted in the storage engine. An engine commit does not sync to disk."""
     commit_operations: int = 10_000
-    """The storage engine commits before `commit_interval_ms` has passed if this many commands are uncommitted."""
+    """The number of uncommitted commands at which the storage engine commits, even before `commit_interval_ms` ends."""
     checkpoint_interval_s: float = 5.0
     """The time between checkpoints while there are writes. A checkpoint syncs the store and truncates the WAL."""
     checkpoint_bytes: int = 64 << 20
-    """The store is synced and the WAL truncated whenever the WAL has grown by this much.
+    """The WAL growth in bytes that triggers a checkpoint, which syncs the store and truncates the WAL.
 
     This bounds disk usage and the replay time at startup.
     """
@@ -86,9 +86,9 @@ class MemberConfig:
     compaction_revisions_max: int = 1_000_000
     """The most revisions of history that automatic compaction keeps; 0 disables this limit."""
     checkpoint_entries: int = 1 << 30
-    """The store is synced and the WAL truncated whenever the log has grown by this many entries."""
+    """The number of new log entries that triggers a checkpoint, which syncs the store and truncates the WAL."""
     compaction_step: int = 800
-    """The number of records that one compaction step reads. The default takes a millisecond or two."""
+    """The number of records that one compaction step reads. With the default, a step takes 1 to 2 ms."""
     hash_compactions: bool = False
     """If true, each compaction first computes the HashKV value at its revision. That computation reads all records."""
     compaction_pause_s: float = 0.002
@@ -120,7 +120,7 @@ class MemberConfig:
     """The store size above which a NOSPACE alarm is raised and writes that add data fail; 0 disables the quota."""
     learners_max: int = 1
     strict_reconfig_check: bool = True
-    """Membership changes that would leave no quorum of started members are refused."""
+    """If true, a membership change is refused when it would leave too few started members for a quorum."""
     auth_token: str = "simple"
     """The token type: `simple`, or `jwt,pub-key=…,priv-key=…,sign-method=…,ttl=…`."""
     auth_token_ttl_s: int = 300
@@ -252,7 +252,7 @@ class ServerConfig:
     name: str = "default"
     data_dir: str = ""
     listen_client_urls: tuple[str, ...] = CLIENT_URLS_DEFAULT
-    """If empty, the server is reachable only from its own process."""
+    """The URLs on which the server listens for clients. If empty, only in-process clients can reach the server."""
     listen_client_http_urls: tuple[str, ...] = ()
     listen_peer_urls: tuple[str, ...] = ()
     """The URLs of the peer port. If empty, no peer port is opened.
@@ -261,7 +261,7 @@ class ServerConfig:
     """
     listen_metrics_urls: tuple[str, ...] = ()
     advertise_client_urls: tuple[str, ...] = ()
-    """If empty, the listen URLs are advertised."""
+    """The client URLs that this member publishes in the member list. If empty, the listen URLs are published."""
     initial_advertise_peer_urls: tuple[str, ...] = PEER_URLS_DEFAULT
     initial_cluster: str = ""
     """The initial members as `name=url,...`. If empty, this member forms a cluster of one."""
@@ -388,7 +388,7 @@ class ServerConfig:
         return max(self.quota_backend_bytes, 0)
 
     def compaction(self) -> tuple[int, int]:
-        """Returns the history that automatic compaction keeps as (milliseconds, revisions); 0 means no limit."""
+        """Returns how much history automatic compaction keeps: (milliseconds, revisions). A 0 means no limit."""
         text = self.auto_compaction_retention.strip() or "0"
         is_revision = self.auto_compaction_mode == "revision"
         if re.fullmatch(r"\+?[0-9]{1,19}", text):

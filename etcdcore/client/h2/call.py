@@ -23,7 +23,7 @@ from etcdcore.rpc.h2.grpc_messages import MessageReader, encode_message
 from etcdcore.rpc.status import EtcdError
 
 MESSAGE_BYTES_MAX: Final = 0x7FFFFFFF
-"""Like clientv3, the client accepts a message of any size."""
+"""The size limit of a response message. In practice there is no limit, as in etcd's Go client."""
 _CODE_OF_HTTP: Final = {
     "401": UNAUTHENTICATED,
     "403": PERMISSION_DENIED,
@@ -38,9 +38,9 @@ _CODE_OF_HTTP: Final = {
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class CallOwner(ResponseListener):
-    """The client's HTTP/2 connection, as seen by the gRPC calls that run on it.
+    """The base class of the client's HTTP/2 connection. It has only the parts that a gRPC call needs.
 
-    A call uses this interface to reach the HTTP/2 state and the event loop, and to schedule a socket write.
+    `connection` is the state of the HTTP/2 protocol, and `loop` is the event loop.
     """
 
     __slots__ = ("connection", "loop")
@@ -89,7 +89,10 @@ class ClientCall:
     # The caller's side
 
     def send(self, message: bytes, is_last: bool) -> None:
-        """Queues a message, which is sent as flow control allows. `wait_writable` provides backpressure."""
+        """Queues a message for sending, without waiting. With `is_last`, also half-closes the stream.
+
+        For backpressure, await `wait_writable`.
+        """
         output = self._owner.connection.output
         if is_last:
             output.send_last(self._stream, encode_message(message))

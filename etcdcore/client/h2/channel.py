@@ -1,7 +1,9 @@
 """A gRPC channel to an etcd cluster that uses this project's HTTP/2 client instead of grpcio.
 
-It is meant for programs that make many calls. On a busy zkbridge server, grpcio costs more CPU than all other
-processing of the writes together. If a call fails before a connection exists, its error has `was_sent` False.
+The channel is meant for programs that make many calls. With grpcio, a busy zkbridge server spends more than half of a
+write's CPU time in grpcio.
+
+If a call fails before a connection exists, `was_sent` is False in the call's EtcdError.
 """
 
 from collections.abc import Mapping, Sequence

@@ -30,10 +30,9 @@ from etcdcore.tls.context import make_context
 
 CHECK_TIMEOUT_S: Final = 5.0
 HEAD_START_S: Final = 0.2
-"""The head start that an endpoint gets over the next one in the client's list, when all are dialed in parallel.
+"""How long the client waits for a preferred endpoint when a less preferred one has connected first.
 
-For example, if the third endpoint connects first, the client waits up to twice this time for the first two endpoints,
-which it prefers.
+The time is multiplied by the number of endpoints that precede the connected one in the client's list.
 """
 BACKOFF_S: Final = (0.1, 1.0)
 """The initial and the maximum backoff between attempts to connect to an endpoint. Each failure doubles the backoff."""
@@ -58,10 +57,10 @@ class _Candidate:
         return None if self.attempt is None or self.attempt.done() else self.attempt
 
     def in_order(self, resolved: list[str]) -> list[str]:
-        """Returns the IP addresses of the endpoint's host in the order in which to try them (invariant 2).
+        """Returns the IP addresses in `resolved`, sorted into the order in which to try them.
 
-        Addresses that DNS has newly returned come first. An address moves to the end when connecting to it fails, or
-        when the client switches away from it.
+        Addresses that DNS has newly returned come first. Addresses that failed, or that the client switched away from,
+        come last.
         """
         known = [address for address in self._addresses if address in resolved]
         self._addresses = [address for address in resolved if address not in known] + known
@@ -159,9 +158,9 @@ class Connector:
             self._chosen = None
 
     def _begin_attempts(self) -> "list[asyncio.Task[None]]":
-        """Starts connecting to each endpoint that has no attempt running and whose backoff is over (invariant 1).
+        """Starts a connection attempt for each endpoint that has none running and whose backoff is over.
 
-        Returns the tasks of all running connection attempts.
+        Returns the tasks of all running attempts.
         """
         loop = asyncio.get_running_loop()
         for candidate in self._candidates:

@@ -49,8 +49,8 @@ class H2Link(CallOwner):
         self._is_awaited = False
         """True if the client has started a call and has received nothing from the server since.
 
-        Cancelling the call does not clear this flag. Otherwise a series of calls that time out would keep restarting
-        the keepalive interval, and a dead server would never be detected.
+        The flag stays set if the call is cancelled. While the flag is set, new calls do not restart the keepalive
+        interval, so a dead server is detected even if one call after another times out.
         """
         self._is_flush_due = False
         self._is_full = False
@@ -69,7 +69,10 @@ class H2Link(CallOwner):
         return self._transport is not None and not self.lost_reason and self.connection.can_open
 
     def call(self, head: ResponseFields, is_unary: bool) -> ClientCall:
-        """Opens a gRPC call with the request headers `head`. Requires that `can_call` is True."""
+        """Opens a gRPC call. Use it only while `can_call` is True.
+
+        `head` holds the request headers. Despite its name, the type `ResponseFields` is used for requests too.
+        """
         stream = self.connection.open(head)
         call = ClientCall(self, stream, is_unary)
         stream.user = call
@@ -168,7 +171,10 @@ class H2Link(CallOwner):
                 user.fail(unavailable(reason))  # Invariant 1.
 
     def _check_keepalive(self) -> None:
-        """Runs once a second: pings a silent server, and aborts the connection if the ping times out (invariant 2)."""
+        """Pings the server if calls are open and the server has been silent for the keepalive interval.
+
+        Aborts the connection if a ping has timed out. A timer calls this method once a second.
+        """
         self._timer = self.loop.call_later(KEEPALIVE_CHECK_INTERVAL_S, self._check_keepalive)
         if self._ping_s <= 0 or not self.connection.streams:
             return

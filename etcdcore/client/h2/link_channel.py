@@ -41,7 +41,7 @@ class LinkChannel(Channel):
         return H2Stream(open_call)
 
     def try_another(self) -> None:
-        """Does nothing, because this channel has only one server."""
+        """Does nothing, because this channel has no other server to switch to."""
 
     async def close(self) -> None:
         self.link.abort("the connection was closed")

@@ -66,7 +66,7 @@ class Login:
         self.token = ""
 
     async def renew(self, channel: Channel) -> None:
-        """Obtains a new auth token, or none if the server has authentication disabled. Raises EtcdError."""
+        """Logs in and stores the new auth token, which is empty if authentication is disabled. Raises EtcdError."""
         request = rpc_pb2.AuthenticateRequest(name=self.user, password=self._password).SerializeToString()
         try:
             answer = await channel.unary("/etcdserverpb.Auth/Authenticate", request, {"hasleader": "true"}, None)
@@ -94,7 +94,10 @@ class Probe:
         endpoint: Endpoint,
         open_stream: Callable[[], Awaitable[tuple[asyncio.StreamReader, asyncio.StreamWriter]]],
     ) -> None:
-        """`channel` wraps the connection to check. `open_stream` opens an HTTP/1 connection to the same address."""
+        """Creates a probe for the connection behind `channel`.
+
+        `open_stream` opens a separate connection to the same address, for HTTP/1 requests.
+        """
         self._channel: Final = channel
         self._login: Final = login
         self._endpoint: Final = endpoint
@@ -103,15 +106,15 @@ class Probe:
     async def version(self) -> str | None:
         """Returns the server's etcd version, or None if the server does not reveal the version to this user.
 
-        The version comes from the Status RPC. Some etcd releases, such as 3.6.4, allow Status only to root. The
-        fallback is the /version page, which needs no login but may be served on another port
-        (`--listen-client-http-urls`).
+        Uses the Status RPC, or the /version page if the user may not call Status.
         """
         try:
             status = await self._as_user(self._status)
         except EtcdError as error:
             if not error.is_(PermissionDenied) and not error.is_(UserNotFound):
                 raise
+            # Some etcd releases, such as 3.6.4, allow Status only to root. The /version page needs no login, but
+            # `--listen-client-http-urls` can move the page to another port.
             return await self._version_on_page()
         if status.isLearner:
             raise EtcdError(UNAVAILABLE, NotSupportedForLearner.text)

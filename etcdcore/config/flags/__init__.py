@@ -1,9 +1,13 @@
 """Every flag of etcd 3.6, and the conversion of a command line, the environment or a file to a `ServerConfig`.
 
-Start with `table`, which lists each flag and its effect in etcdcore. `values` parses values as Go's flag package does.
-`command_line` reads the flags and the environment, `config_file` reads the file, and `settings` builds the result.
-`usage` and `docs_page` generate `--help` and the tables of docs/etcdcore.md. The package imports only `config` and the
-shared modules.
+- `table`: each flag and its effect in etcdcore. Start reading here.
+- `values`: parsers for flag values, compatible with Go's flag package.
+- `command_line`: the parser for the command line and the environment.
+- `config_file`: the reader of the configuration file.
+- `settings`: the construction of the `ServerConfig`.
+- `usage`, `docs_page`: generators for `--help` and for the tables of docs/etcdcore.md.
+
+The package imports only `config` and etcdcore's small shared modules.
 
 Invariants:
 1. Every flag of `etcd --help` is known. A flag that does not work as in etcd causes a warning or an error.

@@ -1,8 +1,10 @@
-"""Reads etcd's configuration file: YAML or JSON, with most flag names as keys and durations in nanoseconds.
+"""Reads etcd's configuration file, which is YAML or JSON.
 
-The TLS, socket and discovery settings are in sections, under names that differ from their flags. The reader accepts and
-refuses the same files as etcd, so a file that works here also works there. Types are strict: a quoted number is not a
-number. Unknown keys are ignored as in etcd, but with a warning.
+Most keys are flag names. The TLS, socket and discovery settings are nested in sections and have their own key names.
+Durations are in nanoseconds.
+
+This module accepts and refuses the same files as etcd. Types are strict: a quoted number is not a number. Unknown keys
+are ignored as in etcd, but with a warning.
 Source: etcd server/embed/config.go, configFromFile; Go's encoding/json.
 """
 

@@ -38,7 +38,10 @@ def _default(flag: Flag) -> str:
 
 
 def _markdown(text: str) -> str:
-    """Wraps flags, and paths such as `<name>.etcd`, in backticks. Markdown would otherwise read `<name>` as HTML."""
+    """Puts backticks around each flag and each placeholder path in `text`.
+
+    Without backticks, Markdown would read `<name>` in the path `<name>.etcd` as HTML.
+    """
     return re.sub(r"(?<!\w)--[a-z][a-z-]*|[<$][\w<>{}/.-]+", r"`\g<0>`", text)
 
 

@@ -3,8 +3,8 @@
 Differences from PyYAML: tabs may separate tokens, only the first document is read, unknown tags are ignored,
 2020-01-01 and 12:30 are strings, and 1e3 is a number. Source: go-yaml v2, resolve.go and scannerc.go.
 
-With aliases and merge keys, a few lines can expand to billions of nodes. The loader therefore counts each alias as a
-copy of its anchor while it parses, and stops at the limits below before it constructs anything.
+With YAML aliases and merge keys, a few lines can expand to billions of nodes. The parser therefore computes the
+expanded size, and refuses a document that is too large before building any values.
 """
 
 import re

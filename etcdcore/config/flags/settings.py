@@ -32,7 +32,7 @@ _DEFAULT_OUTSIDE: Final = {
     "backend_batch_interval_s": (1e-9, float("inf")),
     "warning_apply_duration_s": (0, float("inf")),
 }
-"""Maps settings to their valid (lowest, highest) values. As in etcd, the default replaces a value outside the range."""
+"""The valid (lowest, highest) range of some settings. As in etcd, a setting that is out of range gets its default."""
 _CLAMPED_TO: Final = {
     "compaction_sleep_interval_s": (0.0, float("inf")),
     "max_request_bytes": (0, REQUEST_BYTES_MAX),
@@ -40,10 +40,9 @@ _CLAMPED_TO: Final = {
 }
 """Maps settings to (lowest, highest) bounds. A value outside is not an error, and is replaced by the nearest bound."""
 _KNOWN_TEXTS: Final = {"metrics": ("basic", "extensive"), "log_level": ("info",), "log_format": ("json",)}
-"""Maps three text settings to their expected values. The first value is the default.
+"""For some string settings, the values that etcdcore expects. The first value is the default.
 
-An empty setting falls back to the default, with a warning. The setting `metrics` also falls back if its value is not
-one of the expected values.
+An empty value is replaced by the default, with a warning. For `metrics`, any unexpected value is replaced too.
 """
 _GATE_PREFIX: Final = "feature-gates:"
 
@@ -57,7 +56,7 @@ class Settings:
     values: Mapping[str, Value]
     """The values that were set, by flag name. A deprecated flag is listed under its replacement's name."""
     gates: Mapping[str, bool]
-    """Feature gates that were set."""
+    """The feature gates that the user has set, by name. True means enabled."""
 
 
 def build_settings(values: Mapping[str, Value], notes: list[str]) -> Settings:

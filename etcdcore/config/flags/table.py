@@ -33,7 +33,10 @@ class Flag:
     choices: tuple[str, ...] = ()
     """The allowed values. Any other value is a usage error. Empty if the values are not restricted to a list."""
     renamed: str = ""
-    """For a deprecated flag, the flag that replaces it, or `feature-gates:<name>` if a feature gate replaces it."""
+    """The name of this flag's replacement, if this flag is deprecated.
+
+    A replacement that is a feature gate is written as `feature-gates:<name>`.
+    """
     is_secret: bool = False
     """Whether the value is masked wherever it would be shown."""
 
@@ -505,4 +508,4 @@ KNOWN: Final = FLAGS | FILE_ONLY
 MASKER: Final = Masker({name: flag.is_secret for name, flag in KNOWN.items()})
 
 GATES_REFUSED: Final = {"LeaseCheckpoint": _NO_CHECKPOINTS, "LeaseCheckpointPersist": _NO_CHECKPOINTS}
-"""Maps each etcd feature gate that etcdcore refuses to enable to the reason."""
+"""The etcd feature gates that cannot be enabled in etcdcore, each with the reason."""
