@@ -23,15 +23,14 @@ class ProxyCounts:
         self.cache_misses = 0
         self.cache_keys = 0
         self.client_watchers = 0
-        """The watchers that clients have open."""
+        """The number of watchers that clients have open."""
         self.upstream_watches = 0
-        """The watches that the proxy has open on the cluster. Each serves one or more client watchers."""
+        """The number of watches that the proxy has open on the cluster. Each serves one or more client watchers."""
         self.events_merged = 0
         """The number of events that the cluster did not have to send again, because clients share one watch."""
         self.renewals = 0
         self.renewals_merged = 0
-        """The lease renewals that were not forwarded, because a recent or pending renewal of that lease answered them.
-        """
+        """The number of lease renewals that the proxy answered with another renewal's response, without forwarding."""
 
     def families(self) -> list[Family]:
         """Returns the Prometheus metrics.

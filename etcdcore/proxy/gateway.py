@@ -33,7 +33,7 @@ class Server:
         self.endpoint: Final = endpoint
         self.is_active = True
         self.share = 0
-        """The server's current weight in smooth weighted round-robin. The server with the highest weight is next."""
+        """The server's score in smooth weighted round-robin. The highest score gets the next connection."""
 
 
 @final

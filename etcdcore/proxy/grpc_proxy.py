@@ -104,7 +104,7 @@ class GrpcProxy:
                     self.table.add(TaskMethod(path, self._tasks, Forward(self._upstream, path).call))
 
     async def serve(self) -> None:
-        """Runs the proxy's calls and background tasks until it is cancelled."""
+        """Runs the proxy's request handlers and background tasks until cancelled."""
         async with asyncio.TaskGroup() as group:
             for name, work in (
                 ("proxy_tasks", self._tasks.serve()),

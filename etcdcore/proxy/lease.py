@@ -1,10 +1,10 @@
 """The proxy's Lease service, which combines the lease renewals of many clients.
 
-Clients that send the same gRPC headers (such as the auth token) share one keepalive stream to the cluster. While a
-renewal is in flight, further requests for the same lease wait for that renewal's response.
+Clients that send the same gRPC headers (such as the auth token) share one keepalive stream to the cluster. Concurrent
+requests to renew the same lease are forwarded only once.
 
-The response is also reused for requests that arrive within the next FRESH_S seconds. Its TTL is then reduced by one
-second, so that no client is promised more time than the lease has left.
+The proxy also caches each renewal response for FRESH_S seconds. A cached response reports a TTL that is one second
+shorter, so that no client is promised more time than the lease has left.
 """
 
 import asyncio

@@ -1,6 +1,7 @@
-"""The proxy's MemberList, which returns this proxy, or all proxies that are registered under one prefix.
+"""The proxy's MemberList method, which lists proxies instead of cluster members.
 
-A proxy registers as the key `prefix/address` on a lease of its own, in the format of etcd's naming library.
+Each proxy can register its address in the cluster, as the leased key `<prefix>/<address>`. The value has the format of
+etcd's naming library.
 """
 
 import asyncio

@@ -45,8 +45,7 @@ def _is_before_end(key: bytes, start: bytes, range_end: bytes) -> bool:
 class RangeCache:
     """An LRU cache of encoded range responses, keyed by auth token and request.
 
-    `epoch` increases whenever a write invalidates a key range, so that a response requested before that write can be
-    recognized as possibly stale.
+    The attribute `epoch` is the number of invalidations so far.
     """
 
     __slots__ = ("_bytes", "_counts", "_entries", "epoch")
@@ -70,8 +69,8 @@ class RangeCache:
     def put(self, token: str, request: rpc_pb2.RangeRequest, answer: bytes, epoch: int) -> None:
         """Caches a range response, unless the response is too large or may be stale.
 
-        `epoch` is the cache's count of invalidations at the time when the request was sent. If the count has changed, a
-        write has finished meanwhile, and the response may be stale.
+        Pass as `epoch` the value that `self.epoch` had when the request was sent. If a write has invalidated any key
+        since then, the response is not cached.
         """
         name = (token, _request_key(request))
         if epoch != self.epoch or _size_of(name, answer) > ENTRY_BYTES_MAX:
@@ -100,10 +99,8 @@ class RangeCache:
 
 
 def _size_of(name: tuple[str, bytes], answer: bytes) -> int:
-    """Returns the memory of a cache entry in bytes. `name` is the cache key: (auth token, serialized request).
-
-    The request is counted twice, because the entry keeps a second copy of the request's key and range end.
-    """
+    """Returns the size of a cache entry in bytes. `name` is the cache key: (auth token, serialized request)."""
+    # The request counts twice, because the entry keeps a second copy of the request's key and range end.
     return len(name[0]) + 2 * len(name[1]) + len(answer)
 
 

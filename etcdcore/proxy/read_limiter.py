@@ -1,8 +1,8 @@
-"""Bounds the memory of the proxy's responses by limiting the number of calls in flight to the cluster.
+"""Limits the proxy's concurrent calls to the cluster, so that their responses cannot exhaust the proxy's memory.
 
-The proxy learns a response's size only after receiving the whole response. So only a few calls that may return many
-key-value pairs run at once, and those calls wait while the memory limit for responses is reached. A call also waits
-while its client is not reading earlier responses.
+The size of a response is not known in advance, so only a few calls that may return many key-value pairs run at once.
+Such a call waits if the responses already in memory are too large. A call also waits while its client is not reading
+earlier responses.
 """
 
 import asyncio
@@ -55,10 +55,10 @@ class ReadLimiter:
         self._small: Final = asyncio.Semaphore(SMALL_CALLS_MAX)
         self._large: Final = asyncio.Semaphore(LARGE_CALLS_MAX)
         self._queue_locks: Final[WeakValueDictionary[tuple[int, bool], asyncio.Lock]] = WeakValueDictionary()
-        """One lock for each client connection and size class (small or large response).
+        """Locks that keep one client connection from starving the others, by (connection id, is a large read).
 
-        A call takes its connection's lock before it waits for a free slot under the proxy's concurrency limit. Each
-        connection thus has only one call per size class waiting for a slot, and cannot starve other connections.
+        A call holds its lock while it waits in the queue for forwarding. So each connection has at most one small and
+        one large read queued.
         """
 
     def limit(self, path: str, handler: UnaryHandler) -> UnaryHandler:

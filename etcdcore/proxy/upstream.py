@@ -1,4 +1,4 @@
-"""The proxy's channel to the cluster. It filters the callers' headers and fails over to the next server.
+"""The proxy's channel to the cluster. It fails over between servers, and forwards only selected gRPC headers.
 
 Invariant: a request that a server may have received is never sent again.
 """
@@ -12,10 +12,9 @@ from etcdcore.rpc.channel import Channel, Stream
 from etcdcore.rpc.status import EtcdError
 
 FORWARDED: Final = ("token", "authorization", "hasleader", "client-api-version")
-"""The request headers that are passed to the cluster. All others end at the proxy."""
+"""The request headers that the proxy forwards to the cluster. All other headers are dropped."""
 CONNECT_TIMEOUT_S: Final = 5.0
-"""How long the proxy retries a call that it could not send to any server. The time is enough for a server to restart.
-"""
+"""How long the proxy retries a call while no server is reachable. This is long enough for a server to restart."""
 CONNECT_PAUSE_S: Final = 0.05
 
 Headers = Mapping[str, str]

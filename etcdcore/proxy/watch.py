@@ -1,19 +1,16 @@
-"""The proxy's Watch service. Identical watches of any number of clients share one watch on the cluster, a `Broadcast`.
+"""The proxy's Watch service. Client watchers of the same key range share one watch on the cluster (a `Broadcast`).
 
-A client's watcher joins a broadcast for the same key range that has not yet passed the watcher's start revision. If
-there is none, the proxy starts a new broadcast. Two identical broadcasts merge when they reach the same revision.
-Unlike etcd's proxy, this proxy supports progress requests and client-chosen watch IDs, and resumes watches after the
-loss of a server.
+A new watcher joins a shared watch that has not yet reached the watcher's start revision. If there is none, the proxy
+starts one. Two identical shared watches merge when they reach the same revision. Unlike etcd's proxy, this proxy
+supports progress requests and client-chosen watch IDs, and resumes watches after the loss of a server.
 
 Invariants:
-1. A watcher is created only after a read with its client's credentials. That read checks the permission and gives the
-   current revision.
-2. Header revisions on a client's stream never decrease, even if the stream's watchers use several broadcasts. The
-   header of a response with events is raised to the last revision sent. An older progress notification is dropped
-   instead, because a notification promises that no event below its revision will follow. Only the cancellation of a
-   compacted watcher has revision 0, as in etcd.
-3. A watcher whose client stops reading leaves its broadcast, and later resumes where it stopped. Such a watcher delays
-   no other watcher, and uses no memory beyond its connection's buffer.
+1. Before creating a watcher, the proxy reads the key range with the client's credentials. This checks the client's
+   permission and gives the current revision.
+2. Header revisions on a client's stream never decrease. The exception, as in etcd, is revision 0 in the response that
+   cancels a watcher because of compaction.
+3. A client that stops reading delays no other client, and uses no memory beyond its connection's buffer. Its watchers
+   leave their shared watches, and later resume where they stopped.
 """
 
 import asyncio
@@ -48,7 +45,7 @@ class ProxyWatch(BroadcastOwner):
         self._tasks: asyncio.TaskGroup | None = None
 
     async def serve(self) -> None:
-        """Runs the task group for the proxy's watches on the cluster. Cancelling this coroutine ends the watches."""
+        """Hosts the tasks that run the proxy's watches on the cluster. Cancelling this coroutine ends all of them."""
         async with asyncio.TaskGroup() as group:
             self._tasks = group
             try:
@@ -69,12 +66,13 @@ class ProxyWatch(BroadcastOwner):
     def join(self, receiver: Receiver, key: bytes, range_end: bytes, metadata: Mapping[str, str]) -> None:
         """Attaches a client's watcher to a shared watch on the cluster, starting a new shared watch if necessary.
 
-        An existing watch is reused if it has the same key range and the same gRPC headers (such as the auth token). The
-        watch must also not have delivered the client's start revision yet, or the client would miss events.
+        An existing watch is reused if it has the same key range and gRPC headers (such as the auth token), and has yet
+        to reach the watcher's start revision.
         """
         name = (key, range_end, tuple(sorted(forwarded(metadata).items())))
         group = self._groups.setdefault(name, [])
         for broadcast in group:
+            # On a watch that is further ahead, the client would miss events.
             if broadcast.next_revision <= receiver.start_revision:
                 broadcast.join(receiver)
                 return
@@ -269,6 +267,8 @@ class _ClientStream:
 
     def send(self, body: bytes, revision: int, is_progress: bool) -> None:
         """Sends a response to the client, without letting the stream's header revision decrease (invariant 2)."""
+        # The stream's watchers may use several shared watches, which are at different revisions. An older progress
+        # notification is dropped, not raised: it would promise that no event below the raised revision follows.
         if revision < self._header.revision:
             if is_progress:
                 return

@@ -1,8 +1,12 @@
 """The Raft consensus algorithm as a state machine without I/O: messages and ticks in, a Ready out.
 
-Start with `raw_node`, the public interface. `machine` has elections and roles, `replicator` has the leader's work, and
-`messages` has the records that go to disk and to peers. May import only `types` and `errors`; the caller passes in a
-seeded random generator.
+The main modules:
+- `raw_node`: the public interface (read it first)
+- `machine`: elections and roles
+- `replicator`: the leader's side of replication
+- `messages`: log records and peer messages
+
+The package may import only `etcdcore.types` and `etcdcore.errors`. The caller supplies a seeded random generator.
 
 Invariants:
 1. A term has at most one leader, and a leader never rewrites its log.

@@ -1,9 +1,9 @@
 """The binary encoding of Raft's log records and peer messages.
 
 Invariants:
-1. `decode_x(encode_x(value)) == value`. Only `Entry.payload`, which is local, is lost.
-2. Malformed input raises DecodeError, never another exception, and allocates no more than its own length.
-3. All integers are big-endian and unsigned. Member ids, indexes and terms take 8 bytes, lengths and counts 4.
+1. `decode_x(encode_x(value)) == value`. `Entry.payload`, an in-memory cache, is not encoded.
+2. Decoding malformed input raises only DecodeError, and allocates no more memory than the size of the input.
+3. All integers are big-endian and unsigned. Member ids, indexes and terms take 8 bytes. Lengths and counts take 4.
 """
 
 import struct
@@ -45,17 +45,20 @@ _FLAG_SNAPSHOT: Final = 4
 
 
 def encode_entry(entry: Entry) -> bytes:
-    """Layout: index u64 | term u64 | kind u8 | length u32 | data."""
+    """Encodes a log entry as: index u64 | term u64 | kind u8 | length u32 | data."""
     return _ENTRY.pack(entry.index, entry.term, entry.kind, len(entry.data)) + entry.data
 
 
 def encode_hard_state(state: HardState) -> bytes:
-    """Layout: term u64 | vote u64 | commit u64."""
+    """Encodes a hard state as: term u64 | vote u64 | commit u64."""
     return _HARD_STATE.pack(state.term, state.vote, state.commit)
 
 
 def encode_conf_state(state: ConfState) -> bytes:
-    """Layout: auto_leave u8 | four times (count u32 | ids u64): voters, learners, voters_outgoing, learners_next."""
+    """Encodes a configuration as: auto_leave u8 | voters | learners | voters_outgoing | learners_next.
+
+    Each of the four lists is a u32 count, followed by that many u64 member ids.
+    """
     return (
         (b"\x01" if state.auto_leave else b"\x00")
         + _encode_ids(state.voters)
@@ -66,7 +69,10 @@ def encode_conf_state(state: ConfState) -> bytes:
 
 
 def encode_conf_change(change: ConfChangeV2) -> bytes:
-    """Layout: transition u8 | count u32 | changes (kind u8, member id u64) | length u32 | context."""
+    """Encodes a membership change.
+
+    Layout: transition u8 | count u32 | changes (kind u8, member id u64) | length u32 | context.
+    """
     parts = [_CONF_CHANGE_HEAD.pack(change.transition, len(change.changes))]
     for single in change.changes:
         parts.append(_CONF_CHANGE.pack(single.kind, single.member_id))
@@ -76,12 +82,12 @@ def encode_conf_change(change: ConfChangeV2) -> bytes:
 
 
 def encode_snapshot_meta(meta: SnapshotMeta) -> bytes:
-    """Layout: index u64 | term u64 | conf state."""
+    """Encodes a snapshot's metadata as: index u64 | term u64 | conf state."""
     return _POSITION.pack(meta.index, meta.term) + encode_conf_state(meta.conf_state)
 
 
 def encode_snapshot(snapshot: Snapshot) -> bytes:
-    """Layout: snapshot meta | length u32 | data."""
+    """Encodes a snapshot as: snapshot meta | length u32 | data."""
     return encode_snapshot_meta(snapshot.meta) + _U32.pack(len(snapshot.data)) + snapshot.data
 
 
@@ -158,7 +164,7 @@ def decode_conf_state(data: bytes) -> ConfState:
 
 
 def decode_conf_change(data: bytes) -> ConfChangeV2:
-    """Decodes exactly one conf change. Empty input is the empty change. Raises DecodeError."""
+    """Decodes exactly one membership change, or raises DecodeError. Empty input gives an empty ConfChangeV2."""
     if not data:
         return ConfChangeV2()
     reader = _Reader(data)

@@ -13,9 +13,9 @@ from etcdcore.types import LogIndex, MemberId
 
 
 class Follower(Replicator):
-    """The base class of `Machine` that handles a leader's appends and snapshots.
+    """The follower's side of Raft: the handlers for the leader's appends and snapshots.
 
-    `Machine` checks a message's term before it calls these methods.
+    The subclass `Machine` checks a message's term before it calls a handler.
     """
 
     __slots__ = ()

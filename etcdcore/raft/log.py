@@ -2,8 +2,7 @@
 
 Invariants:
 1. applied <= applying <= committed <= last index. Only the last index can decrease.
-2. An entry is handed out for applying only once it is durable on this member, so the store is never ahead of the log on
-   disk.
+2. An entry is applied only once it is durable on this member, so the key-value store is never ahead of the log on disk.
 3. Terms never decrease along the log.
 """
 
@@ -26,7 +25,7 @@ NO_MATCH: Final = LogIndex(-1)
 
 @final
 class RaftLog:
-    """One member's Raft log. It starts from the stored commit index and the store's applied index."""
+    """One member's Raft log, with its commit index and applied index."""
 
     __slots__ = ("applied", "applying", "committed", "storage", "unstable")
 

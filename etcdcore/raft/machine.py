@@ -92,7 +92,8 @@ class Machine(Follower):
     def excuse_silence(self, member_id: MemberId) -> None:
         """Treats another member as recently active, although no message has come from it.
 
-        This affects the election timer and check-quorum only. It never counts toward a ReadIndex quorum.
+        This delays an election, or keeps a leader from stepping down for lack of a quorum. It never confirms a
+        ReadIndex request.
         """
         if self.role == ROLE_LEADER:
             progress = self.tracker.progress.get(member_id)
@@ -258,15 +259,13 @@ class Machine(Follower):
             self.read_states.append(ReadState(message.index, message.context))
 
     def _learn_commit(self, message: Message) -> None:
-        """Advances the commit index to the one in a vote rejection, if this member's log has that committed entry.
+        """Advances this member's commit index to the commit index that a rejected vote reports.
 
-        This prevents a deadlock after a leader has removed itself from the cluster. A candidate that does not know that
-        the removal is committed still needs the old leader's vote. The old leader rejects the candidate if the
-        candidate's log is shorter. From that rejection the candidate learns of the commit, and then no longer needs the
-        vote.
-
-        A leader ignores the commit index in a rejection.
+        Does nothing if this member is the leader, or if its log lacks the committed entry.
         """
+        # This prevents a deadlock after a leader has removed itself from the cluster. A candidate that does not know
+        # that the removal is committed still needs the old leader's vote, which is refused if the candidate's log is
+        # shorter. The rejection shows the candidate that the removal is committed, so it no longer needs that vote.
         if (
             message.kind in (MSG_VOTE_RESPONSE, MSG_PRE_VOTE_RESPONSE)
             and self.role != ROLE_LEADER
@@ -355,14 +354,13 @@ class Machine(Follower):
             self.after_persist.append(self._refuse_vote(MSG_VOTE_RESPONSE, message.sender))
 
     def _wins_tie(self, message: Message) -> bool:
-        """Breaks the tie when this member and the sender start a pre-vote at once. Returns True to reject the sender.
+        """Returns True if this member rejects a pre-vote request because it has just started its own pre-vote.
 
-        This member wins if its own pre-vote began in the current tick, both logs end at the same entry, and its id is
-        lower. The sender is delayed by one tick at most.
-
-        Without the tie-break, as in etcd, both members would pass the pre-vote and then vote for themselves. If the
-        third member is down, that split vote costs another election timeout.
+        It rejects only if its own pre-vote began in the current tick, both logs end at the same entry, and its id is
+        lower than the sender's. The sender is delayed by one tick at most.
         """
+        # etcd has no such tie-break: both members pass the pre-vote and then vote for themselves. If the third member
+        # is down, that split vote costs another election timeout.
         return (
             self.role == ROLE_PRE_CANDIDATE
             and self.election_elapsed == 0
@@ -460,9 +458,7 @@ class Machine(Follower):
     def _maybe_hand_over(self) -> None:
         """Transfers leadership to the most up-to-date voter if a membership change has removed or demoted this leader.
 
-        Merely stepping down could block the next election. Members that do not know yet that the change is committed
-        still need the old leader's vote. The old leader would refuse that vote to any candidate with a shorter log.
-        Raft thesis §4.2.2.
+        See Raft thesis §4.2.2.
         """
         config = self.tracker.config
         if config.is_voter(self.member_id) or self.transfer_target != NO_MEMBER:
@@ -472,6 +468,8 @@ class Machine(Follower):
             progress = self.tracker.progress[voter]
             if best == NO_MEMBER or progress.match > self.tracker.progress[best].match:
                 best = voter
+        # Merely stepping down could block the next election. Members that do not know yet that the change is committed
+        # still need the old leader's vote, which it would refuse to any candidate with a shorter log.
         self._start_transfer(best)
 
     def applied(self, index: LogIndex) -> None:
@@ -493,7 +491,10 @@ class Machine(Follower):
             )
 
     def transfer_leadership(self, target: MemberId) -> None:
-        """Transfers leadership to a voter; a follower forwards the request. Raises ProposalDropped without a leader."""
+        """Starts a leadership transfer to the voter `target`. A follower forwards the request to the leader.
+
+        Raises ProposalDropped if no leader is known.
+        """
         if self.role == ROLE_LEADER:
             self._start_transfer(target)
         elif self.leader_id != NO_MEMBER:
@@ -504,7 +505,7 @@ class Machine(Follower):
             raise ProposalDropped("there is no leader")
 
     def check_invariants(self) -> None:
-        """Asserts the invariants that hold after every call."""
+        """Asserts that the log, the members' progress and this member's role are consistent."""
         self.log.check_invariants()
         self.tracker.check_invariants()
         if self.role == ROLE_LEADER:

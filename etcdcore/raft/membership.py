@@ -1,9 +1,10 @@
 """Raft configurations and the changes between them. Raft thesis §4, etcd raft confchange.
 
-Example: voters 1 2 3. Removing 3, adding voter 4 and demoting 2 in one change needs a joint configuration:
-
-    enter: voters 1 4, outgoing 1 2 3, learners_next 2     every decision needs a majority of {1 4} and of {1 2 3}
-    leave: voters 1 4, learners 2                          by an empty change; with auto_leave the leader proposes it
+Example: the voters are 1, 2 and 3. One change removes 3, adds voter 4 and demotes 2 to a learner. It takes two steps:
+1. The cluster enters a joint configuration: voters {1, 4}, voters_outgoing {1, 2, 3}, learners_next {2}. Every decision
+   now needs a majority of both sets of voters.
+2. An empty ConfChangeV2 ends the joint configuration: voters {1, 4}, learners {2}. If `auto_leave` is set, the leader
+   proposes this step automatically.
 
 Invariants:
 1. There is at least one voter. No member is both a learner and a voter, whether incoming or outgoing.

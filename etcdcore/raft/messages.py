@@ -67,9 +67,9 @@ TRANSITION_AUTO: Final = 0
 The leader then leaves the joint configuration automatically.
 """
 TRANSITION_JOINT_IMPLICIT: Final = 1
-"""Enters a joint configuration, and the leader proposes to leave it as soon as the change is applied."""
+"""A mode for membership changes: always use a joint configuration, which the leader then leaves automatically."""
 TRANSITION_JOINT_EXPLICIT: Final = 2
-"""Enters a joint configuration, which lasts until the caller proposes an empty ConfChangeV2."""
+"""A mode for membership changes: enter a joint configuration and stay until an empty ConfChangeV2 is applied."""
 
 
 @final

@@ -1,12 +1,14 @@
 """The leader's view of one member's log, and its flow control. Source: etcd raft tracker/progress.
 
-    PROBE      one append at a time, until a response shows where the logs agree; then REPLICATE
-    REPLICATE  appends are pipelined up to a window; a rejection or an unreachable member returns to PROBE
-    SNAPSHOT   nothing is sent until the snapshot is reported, or a response shows that the log suffices
+The states:
+- PROBE: the leader sends one append at a time. Once it finds where the logs match, it switches to REPLICATE.
+- REPLICATE: the leader pipelines appends. It returns to PROBE if the member rejects one or is unreachable.
+- SNAPSHOT: the leader sends no appends until the snapshot transfer ends, or until a response shows that the member can
+  catch up from the log.
 
 Invariants:
 1. match < next, and match never decreases within a term.
-2. Only REPLICATE has appends in flight. The window limits both their number and their bytes.
+2. Appends are tracked as in flight only in REPLICATE. A window limits both their number and their bytes.
 """
 
 from collections import deque

@@ -1,6 +1,7 @@
 """Computes majorities, of one set of voters or of both halves of a joint configuration. Raft thesis §4.3.
 
-An empty set agrees to everything, so the outgoing half needs no special case outside a joint configuration.
+An empty set of voters always counts as having a majority. A normal configuration can therefore be treated as a joint
+one with no outgoing voters.
 """
 
 from typing import Final
@@ -13,7 +14,7 @@ VOTE_LOST: Final = 1
 VOTE_WON: Final = 2
 
 EVERYTHING: Final = LogIndex(1 << 63)
-"""The index that an empty set of voters counts as having stored. It is above every real index."""
+"""An index above every real index. It is the quorum's match index when the set of voters is empty."""
 
 
 def majority_match(voters: tuple[MemberId, ...], progress: dict[MemberId, Progress]) -> LogIndex:

@@ -196,11 +196,11 @@ class RawNode:
     def propose(self, data: bytes, payload: object | None = None) -> LogIndex:
         """Appends a command to the leader's log and returns its index. Raises ProposalDropped.
 
-        The command may still be lost if the leader changes. It has taken effect if the entry that is committed at the
-        returned index has the term of this call.
+        The command may still be lost if the leader changes. To detect that, remember the current term and compare it
+        with the term of the entry that is committed at the returned index.
 
-        `payload` is the decoded command. It is attached to the entry on this member only, to save decoding. It is
-        missing from the committed entry if the entry was overwritten and later received again from another leader.
+        `payload` is the decoded command, which this member caches in the entry to avoid decoding `data` again. The
+        cache is lost if another leader overwrites the entry, even if the entry is later restored.
         """
         return self._machine.propose(data, payload)
 
@@ -235,7 +235,7 @@ class RawNode:
 
     @property
     def is_candidate(self) -> bool:
-        """Whether this member has begun a term and waits for votes. A pre-vote does not count."""
+        """True if this member is a candidate in an election. A pre-candidate does not count."""
         return self._machine.role == ROLE_CANDIDATE
 
     def set_reluctant(self, is_reluctant: bool) -> None:
@@ -286,7 +286,7 @@ class RawNode:
     # --- outputs ---
 
     def has_ready(self) -> bool:
-        """Returns whether `ready` has any work."""
+        """Returns whether there is anything to persist, send or apply, so that the caller should call `ready`."""
         machine = self._machine
         log = machine.log
         return (
@@ -381,7 +381,7 @@ class RawNode:
 
     @property
     def is_installing(self) -> bool:
-        """Whether a snapshot from the leader is accepted and not installed yet."""
+        """True if this member has accepted a snapshot from the leader and has not finished installing it."""
         return self._machine.log.unstable.snapshot is not None
 
     @property

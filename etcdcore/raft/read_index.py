@@ -1,12 +1,12 @@
 """Linearizable reads without log entries (ReadIndex). Raft thesis §6.4.
 
-A read may be served at the current commit index once a quorum has confirmed the leader after the read arrived. The
-leader gets that confirmation with a round of heartbeats. All reads that arrive during one round share the next round.
+Before a read is served, the leader confirms with a round of heartbeats that a quorum still follows it. All reads that
+arrive during one round share the next round.
 
-Example: read a starts round 1; reads b and c wait. A quorum acknowledges round 1: a is answered, and round 2 starts for
-b and c.
+Example: request A starts round 1. Requests B and C arrive during that round and wait. When a quorum has acknowledged
+round 1, the leader answers A and starts round 2 for B and C.
 
-A follower's request is itself a confirmation by that follower. So with three voters, a follower's read needs no round
+With three voters, a follower's request needs no heartbeats: that follower and the leader already form a quorum
 (`Replicator.add_read`).
 
 Invariants:
@@ -95,7 +95,7 @@ class ReadRounds:
         return len(self._running) > 0
 
     def start(self, index: LogIndex, self_id: MemberId) -> None:
-        """Starts a round of heartbeats for all waiting requests. Their read index is `index`, the commit index."""
+        """Starts a round of heartbeats for all waiting ReadIndex requests. `index` is the current commit index."""
         assert not self._running and self.waiting
         self._number += 1
         self._running = self.take_waiting()

@@ -48,18 +48,18 @@ ROLE_NAMES: Final = ("follower", "pre_candidate", "candidate", "leader")
 
 # Whether, and why, an append without entries is sent.
 EMPTY_SKIP: Final = 0
-"""Makes `_maybe_send_append` send nothing if there are no entries to send."""
+"""An option for sending appends: if there are no entries to send, send nothing."""
 EMPTY_COMMIT: Final = 1
-"""Makes `_maybe_send_append` send an append even without entries, to announce the commit index."""
+"""An option for sending appends: send one even without entries, to announce the commit index."""
 EMPTY_PROBE: Final = 2
-"""Makes `_maybe_send_append` send an append even without entries, to find where the member's log matches."""
+"""An option for sending appends: send one even without entries, to find where the follower's log matches."""
 
 CATCH_UP_APPEND_BYTES: Final = 128 * 1024
 CATCH_UP_APPENDS: Final = 2
-"""Limits how many appends the leader sends in a row to a follower that lacks committed entries.
+"""The number of appends that the leader sends for each response from a follower that is catching up.
 
-Sending a whole flow-control window at once would delay the leader's clients. Each response from the follower allows
-this many further appends. So with a value above 1 the rate still grows, as in TCP's slow start.
+It is small because a long burst of appends would delay the leader's clients. It is above 1 so that the number of
+appends in flight grows with every round trip, as in TCP's slow start.
 """
 
 
@@ -178,9 +178,10 @@ class Replicator:
         return self._append(ENTRY_NORMAL, data, payload)
 
     def propose_conf_change(self, change: ConfChangeV2) -> LogIndex:
-        """Appends a membership change. Raises ConfChangeRefused if the change is invalid or another change is pending.
+        """Appends a membership change to the leader's log and returns its index.
 
-        In that case etcd's raft instead appends an empty entry and lets the proposer time out.
+        Raises ConfChangeRefused if the change is invalid or another change is pending. (etcd's raft reports no error:
+        it appends an empty entry, and the proposer times out.)
         """
         self._check_can_propose()
         if self.pending_conf_index > self.log.applied:
@@ -193,7 +194,10 @@ class Replicator:
         return index
 
     def maybe_leave_joint(self) -> None:
-        """On the leader, proposes to leave a joint configuration that is applied and has `auto_leave` set."""
+        """Proposes to leave the current joint configuration, if this member is the leader and `auto_leave` is set.
+
+        Does nothing while a membership change is unapplied or a leadership transfer is in progress.
+        """
         if (
             self.role == ROLE_LEADER
             and self.tracker.config.auto_leave

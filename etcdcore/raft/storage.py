@@ -49,7 +49,7 @@ class Storage(ABC):
 
 
 NO_LIMIT: Final = 1 << 62
-"""The value of `bytes_max` that returns all entries."""
+"""A size limit so large that any list of entries fits. Pass it as `bytes_max` to read all entries."""
 
 
 def size_of(entries: list[Entry]) -> int:
@@ -122,11 +122,11 @@ class MemoryStorage(Storage):
     # --- updates by the driver ---
 
     def set_hard_state(self, state: HardState) -> None:
-        """Stores the hard state of a Ready, or the one read from disk at the start."""
+        """Sets the hard state, either from a Ready or from disk at startup."""
         self._hard_state = state
 
     def set_conf_state(self, state: ConfState) -> None:
-        """Stores the configuration at the applied index, read from the store at the start."""
+        """Sets the cluster configuration at startup. `state` must be the configuration as of the applied index."""
         self._conf_state = state
 
     def append(self, entries: list[Entry]) -> None:
@@ -149,10 +149,9 @@ class MemoryStorage(Storage):
         self._entries.extend(entries)
 
     def compaction_index(self, index: LogIndex, entries_max: int, bytes_max: int) -> LogIndex:
-        """Returns how far to compact the log so that a limited number of entries up to `index` remains.
+        """Returns the index at which to compact the log, which is at most `index`.
 
-        At most `entries_max` of those entries remain, with at most `bytes_max` bytes. The result is meant for
-        `compact`.
+        Between the returned index and `index`, at most `entries_max` entries and `bytes_max` bytes remain.
         """
         boundary: int = index
         while boundary > max(self._offset, index - entries_max):
@@ -163,7 +162,7 @@ class MemoryStorage(Storage):
         return LogIndex(boundary)
 
     def compact(self, index: LogIndex) -> None:
-        """Drops the entries up to and including `index`, which must be applied. A compacted index is ignored."""
+        """Drops the entries up to and including `index`, which must be applied. Does nothing if they are gone."""
         count = index - self._offset
         if count <= 0:
             return

@@ -28,7 +28,7 @@ class Tracker:
         self.switch(config, NO_INDEX)
 
     def switch(self, config: Configuration, last_index: LogIndex) -> None:
-        """Switches to a new configuration. A new member starts in the PROBE state, at the end of the log."""
+        """Switches to a new configuration. The leader starts probing each added member's log at `last_index`."""
         self.config = config
         learners = config.learners
         old = self.progress

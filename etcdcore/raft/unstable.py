@@ -1,19 +1,19 @@
 """The tail of the log that is not durable yet, and the disk writes in flight for that tail.
 
-An entry is first new, then in progress (handed out in a Ready), and finally stable (reported durable, and removed from
-the tail). `offset` is the index of the tail's first entry.
+An entry is first new, then in progress (being written to disk), and finally stable (durable, and removed from the
+tail). `offset` is the index of the tail's first entry.
 
-Example, offset 5. A write is shown as [the index of its last entry]:
+Example, starting with offset 5:
 
-    append 5 and 6, take_entries     5 and 6 are in progress; one write, [6]
-    append 7, take_entries           two writes, [6] and [7]
-    persisted 6                      offset 7; 7 is in progress
-    a new leader replaces 7          write [7] is now valid only up to 6; the replacement is new
+    append 5 and 6, take_entries     write A begins, with entries 5 and 6
+    append 7, take_entries           write B begins, with entry 7
+    persisted 6                      write A is done; 5 and 6 are stable, and the offset is 7
+    a new leader replaces entry 7    write B is obsolete; the new entry 7 needs another write
 
 Invariants:
 1. entries[i].index == offset + i; offset <= in_progress <= offset + len(entries).
-2. Writes complete in the order in which they began. If entries are replaced while their write is in flight, that write
-   makes only the earlier entries stable, because the replacements are still to be written.
+2. Writes complete in the order in which they began. A completed write does not make an index stable if the entry at
+   that index was replaced after the write began.
 """
 
 from typing import Final, final
@@ -58,7 +58,7 @@ class Unstable:
         return LogIndex(self.offset + len(self.entries) - 1)
 
     def append_one(self, entry: Entry) -> None:
-        """Appends the leader's own next entry, which never conflicts."""
+        """Appends one entry that this member has created as the leader. It must directly follow the last entry."""
         assert entry.index == self.offset + len(self.entries)  # invariant 1
         self.entries.append(entry)
 
@@ -82,7 +82,7 @@ class Unstable:
         self.entries.extend(entries)
 
     def restore(self, snapshot: Snapshot) -> None:
-        """Discards all entries and restarts after the snapshot."""
+        """Discards all entries, so that the log continues at the index after the snapshot."""
         self._clip_writes(snapshot.meta.index)
         self.offset = LogIndex(snapshot.meta.index + 1)
         self.in_progress = self.offset
@@ -97,7 +97,7 @@ class Unstable:
         )
 
     def take_snapshot(self) -> Snapshot | None:
-        """Returns the pending snapshot for a Ready, or None if there is none or an earlier Ready has carried it."""
+        """Returns the snapshot that is waiting to be installed, or None. Each snapshot is returned only once."""
         snapshot = self.snapshot
         if snapshot is None or self.snapshot_in_progress:
             return None

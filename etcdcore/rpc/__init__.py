@@ -1,20 +1,21 @@
 """Delivers gRPC calls and plain HTTP requests to services, and opens the ports that they arrive on.
 
-Start with `calls`, the only interface that services use. Four transports implement it: our own HTTP/2 server
-(`listener` and `h2`), grpcio's server (`grpcio_server`), the in-process channel (`local`) and the JSON gateway (in
-`etcdcore.web`). The same service tests therefore run on each of them.
+The main modules:
+- `calls`: the only interface that services use (read it first)
+- `listener` and `h2`: our own HTTP/2 server
+- `grpcio_server`: the alternative server, based on grpcio
+- `local`: the in-process transport
 
-A unary call, such as `/etcdserverpb.KV/Range`, passes through our own server as follows:
+These three transports and the JSON gateway (`etcdcore.web`) implement the same interface, so the same service tests run
+on all four.
 
-1. `listener` recognizes HTTP/2 by the first bytes of the connection and hands it to an `h2.protocol.H2Protocol`.
-2. `H2Protocol.data_received` feeds the bytes to `etcdcore.http2.connection`, which calls back `request_received` with
-   the decoded, and usually cached, headers.
-3. `h2.request_plan` finds the method in the `MethodTable`, once for equal headers. The protocol creates an `H2Call`.
-4. When the request message is complete, the call passes it to `UnaryMethod.call`. `etcdcore.api` describes what the
-   service does next.
-5. The service calls `reply`, at once or later. `etcdcore.http2.output` queues headers, message and trailers, and the
-   protocol sends all responses of one socket read, or of one event-loop iteration, in one write.
+In our own server, a unary call such as `/etcdserverpb.KV/Range` takes these steps, without any task or future:
+1. The connection's first bytes identify it as HTTP/2 (`listener`, `h2.protocol`).
+2. The request headers are decoded, usually from a cache (`etcdcore.http2.connection`).
+3. The method is looked up in the `MethodTable`, and the result is cached with the headers (`h2.request_plan`).
+4. The complete request message is passed to the service (`UnaryMethod.call`, `etcdcore.api`).
+5. The service replies, at once or later. All responses to one socket read, or from one event-loop iteration, are sent
+   in one write (`etcdcore.http2.output`).
 
-No task or future is created on this path. The package imports http2, tls, config, logs and the base modules of
-etcdcore. It knows nothing of members or stores.
+The package imports http2, tls, config, logs and the base modules of etcdcore. It knows nothing of members or stores.
 """

@@ -4,11 +4,11 @@ A message is serialized protobuf without gRPC's five-byte prefix. A service may 
 by hand. Transports and services call each other directly on one event loop; a unary call needs no task or future.
 
 Invariants:
-1. A call ends exactly once, which sets `is_done`. Either the service calls `reply`, `finish` or `fail`, or the
-   transport cancels the call and calls the listener's `call_cancelled`. Anything sent afterwards is silently dropped,
-   so a service may safely answer a client that has gone.
-2. Nothing here blocks, and no client input may make a service raise. If one does raise, that is a bug: the transport
-   logs it and answers INTERNAL.
+1. A call ends exactly once, which sets `Call.is_done`. The service ends it with `reply`, `finish` or `fail`, or the
+   transport cancels it and notifies the service. Later responses are silently dropped, so a service may safely answer a
+   client that has disconnected.
+2. No method blocks, and no client input may make a service raise an exception. Such an exception is a bug: the
+   transport logs it and answers INTERNAL.
 3. The messages of one call are delivered in order, in both directions.
 """
 
@@ -67,7 +67,10 @@ class Call(ABC):
         """
         self.is_done = False
         self.is_writable = True
-        """False while the client reads too slowly. A streaming service should then pause until `writable` is called."""
+        """False while the client reads too slowly.
+
+        A streaming service should then stop sending until the transport calls `CallListener.writable`.
+        """
         self.listener: CallListener | None = None
         """The receiver of the call's later events, such as further messages or a cancellation. The service sets it."""
 
@@ -146,8 +149,7 @@ Method = UnaryMethod | StreamMethod
 class MethodTable:
     """The gRPC methods of a server by path, with call statistics for the metrics.
 
-    Unary methods are in `unary` and streaming methods in `streams`. Do not distinguish the two kinds with `isinstance`,
-    which can give a wrong result for abstract classes that mypyc has compiled (they share one cache).
+    Unary methods are in `unary` and streaming methods in `streams`.
     """
 
     __slots__ = (
@@ -165,6 +167,8 @@ class MethodTable:
     def __init__(self) -> None:
         self.methods: Final[dict[str, Method]] = {}
         self.memory: Final = ResponseMemory()
+        # Use these two tables, not `isinstance`, to distinguish the kinds of method. Abstract classes that mypyc has
+        # compiled share one `isinstance` cache, so the result can be wrong.
         self.unary: Final[dict[str, UnaryMethod]] = {}
         self.streams: Final[dict[str, StreamMethod]] = {}
         self.started: Final[dict[str, int]] = {}
