@@ -25,7 +25,10 @@ def _interrupted(_: int, frame: FrameType | None) -> None:
 
 
 def _drop_lost_lines() -> None:
-    """Discards buffered log output that cannot be written (full disk, closed pipe), or Python would fail at exit."""
+    """Flushes stderr, and discards its buffered output if the write fails (full disk, closed pipe).
+
+    Otherwise Python's own flush at exit would fail.
+    """
     try:
         if sys.stderr is not None:
             sys.stderr.flush()

@@ -1,19 +1,22 @@
-"""etcd's gRPC services, implemented on one member. They take and return serialized messages through
-`etcdcore.rpc.calls`.
+"""etcd's gRPC services, implemented on one member. They exchange serialized messages (see `etcdcore.rpc.calls`).
 
-Start with `services`, which builds the method table. `kv`, `watch`, `lease`, `concurrency` and `admin` hold the
-services, `calls` what they share, and `codec` the conversion from and to protobuf.
+- `services`: the table of all gRPC methods (start here)
+- `kv`, `watch`, `lease`: the KV, Watch and Lease services
+- `concurrency`: the Lock and Election services
+- `admin`: the services for operators
+- `calls`: the call handling that all services share
+- `codec`: the conversion from and to protobuf
+- `settings`: the limits and timeouts
 
-A put with a watcher on its key runs as follows (`etcdcore.rpc` describes how the call arrives):
+Example: a Put on a watched key (`etcdcore.rpc` describes how the call arrives).
 
-1. `kv.service` decodes the request into a `Put`. `calls.gate` checks it and attaches the caller's identity.
-2. `Member.submit` takes the command with a `KvCall`, the proposal that holds the call until the outcome is known.
-3. The member commits and applies the command, and reports the new revision to `watch.WatchService`. The hub
-   (`etcdcore.mvcc.watchers`) finds the watchers of the key and queues a response in each one's stream.
-4. The streams send these responses at once, encoding each event only once. Only then does the `KvCall` answer the put.
-5. If a client does not read, its stream's bounded queue fills up. `serve_catch_up` later serves its watchers from the
-   history.
+1. The KV service decodes the request, checks it and attaches the caller's identity (`calls.gate`).
+2. The service proposes the Put to Raft with `Member.submit`. A `KvCall` object keeps the gRPC call open meanwhile.
+3. The member commits and applies the Put, and reports the new revision to the Watch service.
+4. The Watch service finds the key's watchers (`etcdcore.mvcc.watchers`), encodes the event once and sends it to each.
+   If a client does not read and its queue is full, it gets the event later from the store's history.
+5. Only then does the `KvCall` answer the Put.
 
 Everything runs on the member's event loop. Small KV requests, watch events and keepalives create no task or future. The
-package may import member and the layers below it, rpc and pb, but no gRPC library.
+package may import `rpc`, `pb`, `member` and the layers below `member`, but no gRPC library.
 """

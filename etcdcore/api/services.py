@@ -53,7 +53,7 @@ POLL_INTERVAL_S: Final = 0.05
 VERSION_INTERVAL_S: Final = 4.0
 """How often the leader updates the cluster version. The interval is etcd's."""
 PUBLISH_RETRY_S: Final = 0.5
-"""The delay between a member's attempts to publish its name and URLs."""
+"""The delay before a member tries again to record its name and client URLs in the cluster's member list."""
 
 
 @final
@@ -103,7 +103,10 @@ class Services:
             self.responses.close()
 
     async def _serve_versions(self) -> None:
-        """Publishes this member's name and URLs, retrying until it succeeds, then keeps the cluster version updated."""
+        """Records this member's name and client URLs in the cluster's member list, retrying on failure.
+
+        After that, updates the cluster version periodically while this member is the leader.
+        """
         admin = self.member.admin
         is_published = False
         while True:

@@ -33,14 +33,15 @@ class ApiSettings:
     """
     election_timeout_s: float = 1.0
     request_timeout_s: float = 7.0
-    """The time after which a write fails as timed out. As in etcd: five seconds for the disk plus two election
-    timeouts.
+    """How long a write may wait to be applied before its call fails with a timeout.
+
+    The default is etcd's: five seconds for disk latency plus two election timeouts.
     """
 
     stop_on_defrag: bool = False
     """If true, gRPC health reports NOT_SERVING during defragmentation (feature gate StopGRPCServiceOnDefrag)."""
     client_cert_auth: bool = False
-    """If true, the common name of the client certificate is the user of a call that has no token."""
+    """If true, a call without an auth token is authenticated by the common name (CN) in its client certificate."""
     response_bytes_max: int = RESPONSE_BYTES_MAX
     """The size limit of one response (`--max-response-bytes`). etcd has no such limit."""
 

@@ -1,14 +1,12 @@
-"""The Watch service. It connects gRPC streams to the hub (`etcdcore.mvcc.watchers`), which matches events to watchers.
+"""The Watch service: sends the store's events to gRPC streams. For the matching, see `etcdcore.mvcc.watchers`.
 
-When a revision is applied, the hub queues responses for each affected stream, and the stream sends them as fast as the
-client reads. If a stream's queue fills up, the stream's watchers become unsynced, as etcd calls watchers that lag
-behind the store. `serve_catch_up` sends them the missed events from the history once the client reads again.
+When a revision is applied, its events are queued for each affected stream and sent as fast as the client reads. If a
+stream's queue fills up, the stream's watchers fall behind the store (etcd calls them unsynced). Once the client reads
+again, a background task sends the missed events from the store's history.
 
 Invariants:
-1. The service subscribes to the member's revisions only while a stream is open, so that watches cost writes nothing
-   otherwise.
-2. There are at most WATCHERS_MAX watchers, and the unsent data of each stream is bounded (`mvcc.watch_stream`,
-   invariant 2).
+1. The service is notified of new revisions only while a stream is open. Without streams, it does not slow down writes.
+2. There are at most WATCHERS_MAX watchers, and the unsent data of each stream is bounded (see `mvcc.watch_stream`).
 3. A stream stays open after the client has finished sending, because clients of the JSON gateway send all their
    requests at once.
 """
@@ -51,9 +49,9 @@ A notification is late by at most the time between two checks.
 """
 PROGRESS_CHECK_INTERVAL_MAX_S: Final = 1.0
 REMOVED_WATCHERS_PER_STEP: Final = 64
-"""When a stream closes, its watchers are removed in batches of this size, so that the event loop is not blocked.
+"""How many watchers of a closed stream are removed in one step, so that the event loop is not blocked for long.
 
-The first batch is removed at once.
+The first step runs as soon as the stream closes.
 """
 PREV_KV_SHARE: Final = 4
 """Limits the previous values (`prev_kv`) in one watch response to 1 / PREV_KV_SHARE of the response size limit.
@@ -67,7 +65,10 @@ _NODELETE: Final = 1
 
 @final
 class _Outlet(WatchOutlet):
-    """Forwards the callbacks of the store's watch code (`mvcc.watchers`) to the handler of one gRPC Watch call."""
+    """The adapter through which the store (`mvcc.watchers`) notifies one gRPC Watch call of new responses.
+
+    The store also uses it to check whether the call can take more responses.
+    """
 
     __slots__ = ("_session",)
 
@@ -247,9 +248,8 @@ class WatchService(RevisionListener):
     def has_memory_for(self, call: Call) -> bool:
         """Returns whether the server has memory for another large watch response to this call.
 
-        A connection's unsent data may reach half of the server's memory limit for responses. This allowance is generous
-        because all streams of a connection share it: a few streams that the client does not read must not block the
-        other streams.
+        One condition is that the unsent data of the call's connection is below half of the server's memory limit for
+        responses. The threshold is high so that a few unread streams do not block the other streams of the connection.
         """
         if self.memory.has_reserve and call.unsent_bytes() < self.memory.bytes_max // 2:
             return True
@@ -324,9 +324,10 @@ class WatchService(RevisionListener):
             self._is_notifying = False
 
     def state_replaced(self, revision: int) -> None:
-        """Starts sending missed events to the watchers after the store has been replaced, as by a Raft snapshot.
+        """Called after the whole store has been replaced, for example by a Raft snapshot.
 
-        The revisions in between were never applied on this member, so their events are read from the store's history.
+        The watchers have missed the revisions between the old and the new state. This method wakes the task that sends
+        them those events from the store's history.
         """
         self.wake()
 

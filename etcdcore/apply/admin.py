@@ -1,7 +1,7 @@
 """Applies admin commands and membership changes to the auth store, the tokens, the alarms and the member table.
 
-Invariant: the result depends only on the log and the engine. The one exception is token deadlines, which each member
-measures with its own clock and on which no other state depends.
+Invariant: the result depends only on the log and the stored state, so it is the same on every member. Only the expiry
+times of auth tokens differ, because each member uses its own clock. No other state depends on them.
 """
 
 import json

@@ -54,7 +54,10 @@ _FIELD_COUNTS: Final = {
     CLUSTER_VERSION: 1,
     DOWNGRADE_INFO: 2,
 }
-"""The minimum number of fields of each kind. MEMBER_ATTRIBUTES has one more for each client URL."""
+"""Maps each kind of admin command to the minimum number of fields that the command must have.
+
+A MEMBER_ATTRIBUTES command has an additional field for each client URL.
+"""
 
 CLIENT_URLS_MAX: Final = 253
 """The most client URLs that a member can publish. A command has at most 255 fields, and two precede the URLs."""
@@ -90,7 +93,10 @@ class AdminCommand:
 
 
 def decode_admin(data: bytes, offset: int) -> tuple[AdminCommand, int]:
-    """Returns the admin command at the offset and the offset after it. Raises CommandFormatError or struct.error."""
+    """Decodes the admin command that starts at `offset` in `data`. Returns the command and the offset of its end.
+
+    Raises CommandFormatError or struct.error if the data is invalid.
+    """
     _, kind, count = _HEAD.unpack_from(data, offset)
     if kind not in _FIELD_COUNTS or count < _FIELD_COUNTS[kind]:
         raise CommandFormatError(f"admin command {kind} with {count} fields")

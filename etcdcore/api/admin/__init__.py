@@ -1,5 +1,5 @@
 """The services for operators: Auth, Cluster, Maintenance (with Snapshot), gRPC health and reflection.
 
-Each module is one service; `cluster` is a short example. The modules may import `calls` and `codec`, but not the KV,
-Watch, Lease, Lock or Election services.
+Each module implements one service. Start with the module `cluster`, which is short. The modules may import `calls` and
+`codec`, but not the KV, Watch, Lease, Lock or Election services.
 """

@@ -1,6 +1,6 @@
 """The Auth service: users, roles, permissions and login.
 
-Changes go through the log. Reads wait for a read index, because etcd sends them through Raft too. Passwords are hashed
+Changes go through the Raft log. Reads are linearizable, as in etcd, so they wait for a read index. A password is hashed
 in a thread before the change is proposed. Source: docs/etcd-api.md#users.
 """
 

@@ -28,7 +28,7 @@ _REASONS: Final[dict[type[CoreError], str]] = {
     NoPeerPort: "this server has no port for other members, start it with --listen-peer-urls",
 }
 PEER_URLS_MAX: Final = 64
-"""The limit on peer URLs per member. Validation compares each URL with the URLs of all other members."""
+"""The limit on peer URLs per member. It bounds the cost of checking that no other member uses one of the URLs."""
 
 
 @final

@@ -39,7 +39,7 @@ SNAPSHOTS_MAX: Final = 4
 """The limit on concurrent downloads, each of which needs disk space for a copy of the store."""
 BLOB_BYTES: Final = 32 * 1024
 _READ_BYTES: Final = 32 * BLOB_BYTES
-"""The size of one file read, and thus the most that is sent without yielding to the event loop."""
+"""How many bytes of the snapshot file are read at a time. The sender yields to the event loop at each read."""
 
 _log = get_logger()
 _Result = TypeVar("_Result")

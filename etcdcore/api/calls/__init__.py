@@ -1,5 +1,9 @@
-"""Call handling that all etcd services share: admission checks, tasks, timeouts and the queue for large responses.
+"""Call handling that all etcd services share. The main modules are:
 
-Start with `gate`, which authenticates and authorizes every call. `tasks` runs async handlers, and `response_queue`
-builds large responses in steps. Within `etcdcore.api` this package imports only `codec` and `settings`.
+- `gate`: the authentication and authorization of every call (start here)
+- `tasks`: the asyncio tasks of async handlers
+- `write_call`: the base class for write calls, with their timeout
+- `response_queue`: the queue of large responses, which are built in steps
+
+Within `etcdcore.api` this package imports only `codec` and `settings`.
 """

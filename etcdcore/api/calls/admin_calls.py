@@ -68,7 +68,7 @@ class AdminCalls:
     def answer(self, response: Message, revision: int = -1) -> bytes:
         """Serializes `response` and prepends etcd's ResponseHeader.
 
-        By default the header has the store's current revision. With `revision` 0 the header has no revision.
+        `revision` is the revision to put in the header. Pass -1 for the store's current revision, or 0 for none.
         """
         header = self.headers.now() if revision < 0 else self.headers.encode(revision)
         return header + response.SerializeToString()

@@ -1,17 +1,21 @@
 """Admission control: authenticates and authorizes every call before a service acts on it.
 
-`admit` checks a read and `admit_command` a write. The checks run in etcd's order, which only this module defines:
-1. the checks of etcd's interceptor: learner, client-api-version, and `hasleader` while there is no leader;
-2. the quota (writes only), then the validity of the request (`apply.checks`);
-3. the token, or the name in the client certificate;
-4. writes only: the size, the apply lag, and the alarms and permissions that can be checked before proposing.
+Services call `Gate.admit` for a read and `Gate.admit_command` for a write. The checks run in etcd's order, which only
+this module defines:
+1. This member is not a learner, the `client-api-version` header is valid, and a leader exists if the client requires
+   one.
+2. A write fits the storage quota, and the request is valid (`apply.checks`).
+3. The auth token or the client certificate identifies the caller.
+4. For a write: the request is not too large, and not too many committed entries wait to be applied. Alarms and
+   permissions are checked as far as that is possible before the write is proposed.
 
-Read permissions are checked in the same event-loop iteration as the read itself, by `check_range`, `check_read_txn` and
-`check_keys`. A stream passes `check_call` when it opens, and `identify` for each of its requests.
+Read permissions are checked separately, in the same event-loop iteration as the read itself. A stream gets check 1 when
+it opens, and check 3 for each of its requests.
 
 Source: etcd server/etcdserver/api/v3rpc (interceptor.go, quota.go), v3_server.go; docs/etcd-api.md.
 
-Invariant: a refusal is returned as a `CoreError` value. It changes nothing, except that a full store raises an alarm.
+Invariant: a refusal is returned as a `CoreError` value. Its only possible side effect is to activate the NOSPACE alarm
+when the quota is exceeded.
 """
 
 from collections.abc import Iterable
@@ -82,8 +86,8 @@ class Gate:
     def admit(self, call: Call, fault: CoreError | None = None, is_for_learners: bool = False) -> Identity | CoreError:
         """Runs the admission checks and authenticates the caller. Returns the caller's identity, or the error to send.
 
-        If the service has already found the request invalid, it passes that error as `fault`. As in etcd, the client
-        then gets `fault` even if its credentials are invalid too.
+        `fault` is the error that the service has found in the request, if any. As in etcd, it takes precedence over an
+        authentication error. Pass `is_for_learners=True` if a Raft learner may serve the call.
         """
         error = self.check_call(call, is_for_learners)
         if error is not None:
@@ -133,8 +137,8 @@ class Gate:
     def is_token_ahead(self, call: Call) -> bool:
         """Returns whether the call's auth token was issued by a log entry that this member has not applied yet.
 
-        Such a call has to wait until this member has caught up. That is so even if auth is disabled on this member,
-        because the member may not have applied the entry that enables auth either.
+        Such a call must wait until this member has caught up. It must wait even while auth is disabled on this member,
+        because one of the unapplied entries may enable auth.
         """
         token = _token_of(call)
         if token is None or index_of(token) <= self._member.applied_index:
@@ -228,19 +232,18 @@ class Gate:
 
     @property
     def commands_need_caller(self) -> bool:
-        """True if a proposed command must include its user, so that permissions can be checked when it is applied.
+        """True if a proposed command must name the user who issued it, for the permission check at apply time.
 
-        That is the case while auth is enabled, and always in a cluster of several members, where auth may have been
-        enabled by a log entry that this member has not applied yet.
+        The user is needed while auth is enabled. A cluster of several members always needs the user, because a log
+        entry that this member has not applied yet may enable auth.
         """
         state = self._member.admin_state
         return state.auth.is_enabled or len(state.members.members) > 1
 
     def attach_caller(self, identity: Identity, command: Command) -> Command | CoreError:
-        """Prepares a command for proposal to Raft by adding the user who issued it (the `AsUser` wrapper).
+        """Returns `command` wrapped in `AsUser`, so that each member can check the user's permissions at apply time.
 
-        Each member checks that user's permissions when it applies the command. The command is returned unchanged if no
-        such check can be needed.
+        A single member with auth disabled and no active alarm returns the command unchanged.
 
         Returns an error instead in three cases:
         - Too many committed entries wait to be applied (TooManyRequests).

@@ -1,7 +1,7 @@
-"""Wraps the gRPC health, Lock and Election methods in the checks that etcd runs before every call.
+"""Adds etcd's admission checks (`Gate.check_call`) to the methods of the health, Lock and Election services.
 
-The checks (`Gate.check_call`) refuse a call if this member is a learner, or if the client requires a leader and there
-is none. The other services need no wrapper, because they run the checks themselves.
+A call is refused if this member is a learner, or if the client requires a leader and there is none. All other services
+run these checks in their own handlers.
 
 Source: etcd server/etcdserver/api/v3rpc/interceptor.go.
 """

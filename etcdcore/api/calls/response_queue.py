@@ -1,13 +1,13 @@
 """Builds large gRPC responses in small steps, so that they neither block the event loop nor exhaust the memory.
 
 A job (`ResponseJob`) builds one response. A response that is complete after one small step is sent at once and never
-enters the queue. `etcdcore.slicing` limits the time that the queued jobs take from the event loop.
+enters the queue. The queued jobs get a limited share of the event loop's time (see `etcdcore.slicing`).
 
 Invariants:
 1. At most ACTIVE_JOBS_MAX jobs of one connection hold memory. The connection's other jobs wait in order.
 2. A job pauses while its connection has too much unsent data, or while the server's memory limit for responses is
    reached (`rpc.response_memory`).
-3. A job is reset when it leaves the queue, however its call has ended.
+3. A job's resources are freed when the job leaves the queue, even if its call has failed or was cancelled.
 """
 
 import asyncio
@@ -22,10 +22,10 @@ from etcdcore.rpc.response_memory import Holder, ResponseMemory
 from etcdcore.slicing import current_slicer
 
 FIRST_STEP_BYTES: Final = 96 * 1024
-"""The work budget for the first attempt to build a response. A response that needs more work is queued.
+"""How many bytes a request may read from the store and still be answered at once. A larger request is queued.
 
-Work is measured in bytes: the size of the records read, plus a fixed cost for each key (`apply.scans`). This budget is
-enough for about 200 key-value pairs of 256 bytes.
+Each key counts as the size of its record plus a fixed overhead (`apply.scans`). The limit allows about 200 key-value
+pairs of 256 bytes.
 """
 STEP_BYTES: Final = 256 * 1024
 ACTIVE_JOBS_MAX: Final = 4
@@ -38,7 +38,7 @@ learn that the write succeeded.
 JOB_BYTES: Final = 1024
 """The overhead counted towards WAITING_BYTES_MAX for each queued request, in addition to the request's length."""
 POLL_S: Final = 0.005
-"""How often to check whether the responses that were paused for lack of memory can continue to be built."""
+"""The interval at which the queue tries to resume building the responses that it paused to save memory."""
 
 _log = get_logger()
 
@@ -195,10 +195,10 @@ class ResponseQueue:
         self._serve_soon()
 
     def _delays_compaction(self, entry: _Entry) -> bool:
-        """Returns whether a compaction of the store is waiting for this paused response job to finish.
+        """Returns whether the paused response job `entry` is blocking a compaction of the store.
 
-        A compaction waits if the job reads a revision that is to be removed. It also waits if a later job of the same
-        connection, which is queued behind this job, needs such a revision.
+        It is if the compaction would remove a revision that the job needs, or that a job queued behind it on the same
+        connection needs.
         """
         if entry.job.delays_compaction():
             return True

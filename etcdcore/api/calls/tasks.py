@@ -1,9 +1,10 @@
 """Adapts async functions to gRPC methods. Each call runs as a task, which is cancelled with the call.
 
-Infrequent methods use this for its simplicity. KV, Watch and keepalive requests avoid the cost of a task.
+Only infrequent methods are written as async functions. KV, Watch and keepalive handlers use callbacks, which are
+cheaper than tasks.
 
 Invariants:
-1. A task ends with its call, and all tasks end with `CallTasks.serve`.
+1. A task ends when its call ends. Cancelling `CallTasks.serve` cancels all tasks.
 2. A handler refuses a call by raising `CoreError`, `EtcdError`, `RequestInvalid` or `MessageInvalid`. Any other
    exception is a bug, which is logged once and answered with INTERNAL.
 3. At most CALLS_MAX tasks run at once. Further calls are refused.
@@ -106,7 +107,10 @@ class CallTasks:
 
 
 class CallStream(CallListener):
-    """A gRPC call as an async handler uses it: `receive` awaits requests, and `send` waits for a slow client."""
+    """The async interface to one gRPC call. A handler awaits `receive` for each request and `send` for each response.
+
+    `send` waits while the client reads too slowly.
+    """
 
     def __init__(self, call: Call) -> None:
         self.call: Final = call

@@ -1,11 +1,12 @@
-"""Delays a call whose auth token (an etcd simple token) was issued by a log entry that this member has not applied.
+"""Delays a call until this member has applied the login that issued the call's auth token (an etcd simple token).
 
-This happens when a client logs in at one member and then calls another member that lags. The call waits for a Raft read
-index, after which this member knows every token issued before the call. The token is then checked as usual.
+A client may log in at one member and then call another member that lags. The call then waits for a Raft read index,
+after which this member knows every token issued before the call. The token is then checked as usual.
 
-Source: etcd server/auth/simple_token.go, isValidSimpleToken. etcd waits for the log index in the token instead, so a
-call with a forged token waits until the client gives up. This server refuses a forged token after one read index. The
-cost is that a delayed call times out while there is no leader, even if the call is a serializable read.
+etcd instead waits for the log index that the token names (server/auth/simple_token.go, isValidSimpleToken). This makes
+two differences:
+- This server refuses a forged token after one read index. etcd can keep such a call waiting until the client gives up.
+- While there is no leader, a call that this server delays times out, even if it is a serializable read.
 
 Invariant: the delayed calls and their messages use at most HELD_BYTES_MAX. A call that would need more is refused.
 """
@@ -51,9 +52,9 @@ class TokenWait:
         self.held_bytes = 0
 
     def add_methods(self, table: MethodTable, methods: MethodTable) -> None:
-        """Adds every method of `methods` to `table`, with a wrapper that delays some calls.
+        """Adds every gRPC method of `methods` to `table`, wrapped so that a call waits until its auth token is known.
 
-        A call is delayed if this member has not yet applied the login that issued the call's auth token.
+        A token is known once this member has applied the login that issued it.
         """
         for method in methods.unary.values():
             table.add(_WaitingMethod(method, self))

@@ -1,7 +1,7 @@
-"""The base class for calls that wait, with a timeout, for their command to be applied.
+"""The base class for gRPC write calls. Such a call waits until its write is applied, or until it times out.
 
-Invariant: the call is answered once, by the outcome or by the timeout, whichever comes first. After a timeout the
-command may still be applied.
+Invariant: the call is answered once, with the write's result or with a timeout error. After a timeout the write may
+still be applied.
 """
 
 from collections.abc import Sequence

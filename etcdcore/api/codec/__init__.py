@@ -1,6 +1,9 @@
 """Converts etcd's protobuf requests to the store's commands, and the commands' results to protobuf responses.
 
-Start with `kv`. The codecs in `kv`, `txn`, `watch` and `header` are written by hand, because they run for every request
-and, once compiled, are much faster than protobuf's generated classes. All other messages go through `generated`.
-Property tests check that both kinds of codec agree. Imports no other part of `etcdcore.api`.
+- `kv` (start here), `txn`, `watch`, `header`: hand-written codecs for the most frequent messages
+- `generated`: decoding with protobuf's generated classes, for all other requests
+- `wire_check`: etcd's strict validation of the wire format
+
+Compiled with mypyc, the hand-written codecs are much faster than the generated classes. Property tests check that both
+give the same results. The package imports no other part of `etcdcore.api`.
 """

@@ -1,6 +1,7 @@
 """Decodes requests with the generated protobuf classes.
 
-The `slow_*` functions are the fallback of the hand-written KV decoders. The other services call `parse` directly.
+The KV service has faster, hand-written decoders, which call the `slow_*` functions for unusual encodings. All other
+services call `parse`.
 """
 
 from typing import Final, TypeVar, cast
@@ -28,7 +29,7 @@ from etcdcore.apply.commands import (
 from etcdcore.pb import rpc_pb2
 
 _OPERANDS: Final = ("version", "create_revision", "mod_revision", "value", "lease")
-"""The field of etcd's Compare message that holds the operand, indexed by the number of the compare target."""
+"""Maps each value of etcd's `Compare.target` enum to the name of the field that holds the value to compare with."""
 
 AnyMessage = TypeVar("AnyMessage", bound=Message)
 
@@ -87,8 +88,8 @@ def slow_txn(data: bytes) -> Txn:
 def make_compare(target: int, result: int, key: bytes, operand: int | bytes, range_end: bytes) -> Compare:
     """Builds a transaction's Compare from its protobuf fields. `result` is the operator, such as EQUAL or LESS.
 
-    Invalid enum values are treated as in etcd. If `target` is unknown, the key and the operand are considered equal. If
-    the operator is unknown, the compare succeeds.
+    Unknown enum values are accepted, as in etcd. An unknown `target` compares as equal to any operand. A compare with
+    an unknown operator succeeds.
     """
     if not 0 <= target <= TARGET_LEASE:
         is_true = result == EQUAL or not 0 <= result <= NOT_EQUAL

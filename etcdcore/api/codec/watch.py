@@ -76,7 +76,10 @@ class WatchEncoder:
         return head
 
     def fragments(self, response: WatchResponse) -> list[bytes]:
-        """Encodes a response as fragments within the size limit. A single oversized event is not split."""
+        """Encodes a watch response, split into several messages if it exceeds the fragment size limit.
+
+        An event is never split, so a message with one large event can exceed the limit.
+        """
         whole = self.encode(response)
         if len(whole) <= self._fragment_bytes_max or len(response.events) < 2:
             return [whole]

@@ -1,8 +1,10 @@
-"""Validates the wire format of a request as strictly as etcd 3.6, with its error texts.
+"""Validates a request's protobuf wire format as strictly as etcd 3.6 does, and gives the same error messages.
 
-protobuf's libraries skip a known field that has the wrong wire type, but etcd 3.6 refuses it (3.7 no longer does). The
-check runs only if parsing failed or found unknown fields, so it need not be fast. Like etcd 3.6, it does not check that
-strings are UTF-8. Source: the Unmarshal methods of etcd api/etcdserverpb/rpc.pb.go.
+protobuf's libraries skip a known field that has the wrong wire type, but etcd 3.6 refuses the request (3.7 no longer
+does). Like etcd 3.6, this module does not check that strings are UTF-8.
+
+The validation need not be fast, because it runs only after parsing has failed or found unknown fields. Source: the
+Unmarshal methods of etcd api/etcdserverpb/rpc.pb.go.
 """
 
 from typing import Final, final

@@ -1,6 +1,5 @@
-"""etcd's Lock and Election services. Start with `contenders`, the algorithm that both services use.
+"""etcd's Lock and Election services. Start with the module `contenders`, which has the algorithm of both.
 
-Both services are clients of KV, Lease and Watch through a `Channel`, and never access a member directly. The
-permissions and limits of KV, Lease and Watch therefore apply, and the gRPC proxy can serve Lock and Election with the
-same code.
+Both services call the KV, Lease and Watch services as a client would, and never access the member directly. So the
+usual permissions and limits apply, and the gRPC proxy can reuse this code.
 """

@@ -73,7 +73,10 @@ class Contenders:
         return self.prefix + f"{lease_id:x}".encode()
 
     async def lease(self, wanted: int) -> int:
-        """Returns the lease id `wanted`. If `wanted` is 0, grants a new lease and returns the new id."""
+        """Returns the id of the lease to attach to a lock or election key.
+
+        `wanted` is the lease id in the client's request. If it is 0, a new lease is granted.
+        """
         if wanted:
             return wanted
         request = rpc_pb2.LeaseGrantRequest(TTL=LEASE_TTL_S)
@@ -114,7 +117,10 @@ class Contenders:
     async def watch(
         self, key: bytes, range_end: bytes, start_revision: int
     ) -> AsyncGenerator[rpc_pb2.WatchResponse, None]:
-        """Yields the watch responses that have events. Raises EtcdError when the watch ends for any reason."""
+        """Watches a key range from `start_revision` on, and yields each watch response that contains events.
+
+        The generator never ends normally. It raises EtcdError if the server ends the watch.
+        """
         stream = self._channel.stream(WATCH, self._metadata)
         try:
             create = rpc_pb2.WatchCreateRequest(key=key, range_end=range_end, start_revision=start_revision)

@@ -101,7 +101,10 @@ class ElectionService:
 
 
 async def _send_proclaimed(stream: CallStream, response: rpc_pb2.WatchResponse) -> bool:
-    """Sends the values proclaimed in a watch response. Returns True if the leader's key was deleted."""
+    """Sends an Observe client each new value of the election leader's key that the watch `response` reports.
+
+    Returns True if the key was deleted, which ends that leadership.
+    """
     for event in response.events:
         if event.type == kv_pb2.Event.EventType.DELETE:
             return True

@@ -1,6 +1,6 @@
-"""The Lock service. The oldest key below a name holds the lock.
+"""The Lock service. Each client that wants the lock `name` creates a key under `name/`, and the oldest key wins.
 
-Invariant: a Lock call that fails or is cancelled deletes its key, which would otherwise block all later contenders.
+Invariant: a Lock call that fails or is cancelled deletes its key, which would otherwise block all later clients.
 """
 
 import asyncio

@@ -1,5 +1,9 @@
-"""The KV service. Start with `service`, which answers small requests directly.
+"""The KV service.
 
-`jobs` and `response_builder` build large responses in steps, `write_pacer` throttles writes that visit many keys, and
-`range_stream` is KV.RangeStream. Within `etcdcore.api` it imports only `calls`, `codec` and `settings`.
+- `service`: the handlers, which answer small requests directly (start here)
+- `jobs`, `response_builder`: the building of large responses in small steps
+- `write_pacer`: the throttle for writes that access many keys
+- `range_stream`: the method KV.RangeStream
+
+Within `etcdcore.api` this package imports only `calls`, `codec` and `settings`.
 """

@@ -69,7 +69,10 @@ class _KvJob(ResponseJob):
         """
 
     def begin(self) -> None:
-        """A hook that is called when the job starts or restarts, before `prepare`. The hook may fail the call."""
+        """Called each time the job starts building its response from the beginning. Does nothing by default.
+
+        A subclass may override this method, and may fail the gRPC call in it. It runs before `prepare`.
+        """
         return
 
     def keeps_pairs(self) -> bool:
@@ -258,9 +261,9 @@ class ReadTxnJob(_TxnJob):
 
 @final
 class MeasureJob(_TxnJob):
-    """Computes the size that a write's response would have in the current state of the store.
+    """Computes how large a write's response would be if the write were applied now.
 
-    The write is proposed only if that size is within `response_bytes_max` (invariant 3).
+    If the size is within `response_bytes_max`, the job proposes the write to Raft. Otherwise it refuses the write.
     """
 
     __slots__ = ("_is_proposed", "_propose")

@@ -108,14 +108,17 @@ class RangeStreamService:
 
 
 class OrderUnsupported(CoreError):
-    """RangeStream cannot sort, because it sends pieces in key order before it has read the rest."""
+    """The error for a RangeStream request with a custom sort order.
+
+    RangeStream cannot sort, because it starts to send keys before it has read the whole range.
+    """
 
     text = "RangeStream does not support custom sort orders"
     grpc_code = UNIMPLEMENTED
 
 
 class FiltersUnsupported(CoreError):
-    """RangeStream refuses filters on the create and mod revisions, as etcd does."""
+    """The error for a RangeStream request that filters by create or mod revision. etcd refuses such a request too."""
 
     text = "RangeStream does not support revision filters"
     grpc_code = UNIMPLEMENTED

@@ -79,10 +79,10 @@ class ResponseBuilder:
             self._close_op()
 
     def add_applied(self, op: Op, result: OpResult, revision_before: int) -> None:
-        """Adds the body of the response to a write that has already been applied.
+        """Adds the body of the response to the write `op`, which has already been applied.
 
-        The pairs in the response (previous values, and ranges in a transaction) are read from the store's history. Each
-        read sees the store at `revision_before`, plus the changes of the earlier operations in the same transaction.
+        `revision_before` is the store's revision just before the write. Previous values and range results are read from
+        the history at that revision. Inside a transaction, they also reflect the transaction's earlier operations.
         """
         if isinstance(op, Txn):
             assert isinstance(result, TxnResult)

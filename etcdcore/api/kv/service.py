@@ -164,9 +164,9 @@ class KvCall(WriteCall):
         self._paced_key_count = 0
 
     def propose_paced(self, command: Command, key_count: int, request_bytes: int) -> None:
-        """Proposes a command that reads or changes `key_count` keys.
+        """Proposes to Raft a command that reads or changes `key_count` keys.
 
-        If these are many keys, `WritePacer` may delay the command until other large writes have finished.
+        A command with more than FEW_KEYS keys is throttled: it may have to wait until other large writes have finished.
         """
         if key_count <= FEW_KEYS:
             self._context.member.submit(command, self)
@@ -241,7 +241,7 @@ class CompactCall(WriteCall):
 
 @final
 class _Compacted(Proposal):
-    """Answers a physical Compact call when the member has finished removing records."""
+    """The callback that answers a Compact call with `physical` set, once the old records have been removed."""
 
     __slots__ = ("_call", "_service")
 
@@ -258,7 +258,7 @@ class _Compacted(Proposal):
 
 @final
 class RangeCall(Proposal):
-    """A linearizable range that waits for its read index."""
+    """A linearizable Range call that is waiting for a Raft read index, after which it reads the store."""
 
     __slots__ = ("_call", "_identity", "_service", "_wanted")
 

@@ -1,9 +1,9 @@
-"""Throttles writes that read or change many keys, so that they are not batched into one log entry that is slow to
-apply.
+"""Throttles writes that read or change many keys.
 
-A member applies a log entry without yielding to the event loop. The throttled commands that this member has in flight
-therefore access at most `KEYS_IN_FLIGHT_MAX` keys in total, unless a single command accesses more. Further commands
-wait in order.
+Unthrottled, many such writes could be batched into one log entry, and applying that entry would block the event loop.
+
+A member's throttled writes in flight access at most `KEYS_IN_FLIGHT_MAX` keys in total. Further writes wait in order. A
+write that exceeds the limit by itself runs without other throttled writes.
 """
 
 from collections import deque

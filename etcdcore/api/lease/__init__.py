@@ -1,5 +1,8 @@
-"""The Lease service. Start with `service`.
+"""The Lease service.
 
-`keys_job` and `list_job` build the two responses that can be large. Within `etcdcore.api` it imports only `kv` (for
-`KvContext`), `calls` and `codec`.
+- `service`: the handlers (start here)
+- `keys_job`: the builder of a LeaseTimeToLive response that lists the lease's keys
+- `list_job`: the builder of a LeaseLeases response
+
+Within `etcdcore.api` this package imports only `kv` (for `KvContext`), `calls` and `codec`.
 """

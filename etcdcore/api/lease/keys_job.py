@@ -59,10 +59,10 @@ class LeaseKeysJob(ResponseJob):
         return self._size_bytes + _REFERENCE_BYTES * len(self._keys)
 
     def _begin(self, budget: int) -> bool:
-        """Copies the list of the lease's keys and encodes the start of the response. Returns True if it has done so.
+        """Copies the lease's list of keys and encodes the start of the response. Returns True on success.
 
-        Every response is first attempted with a small work `budget`, and is queued if that does not suffice. If the
-        lease has too many keys for that first attempt, the method copies nothing and returns False.
+        Returns False, and does nothing, if the lease has too many keys for the call to be answered at once. The job is
+        then queued and runs again with a larger `budget`.
         """
         times = rpc_pb2.LeaseTimeToLiveResponse(ID=self._lease_id, TTL=-1)
         lease = self._context.member.lessor.leases.get(self._lease_id)

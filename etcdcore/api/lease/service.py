@@ -2,9 +2,10 @@
 
 Invariants:
 1. A keepalive stream sends one response per request, in order. A request for an expired lease blocks the stream until
-   the lease is revoked, so that a response with TTL 0 is final.
+   the lease is revoked. So a client that receives TTL 0 knows that the lease is gone.
 2. Only the leader knows when a lease expires. A follower forwards all waiting requests of a stream to the leader in one
-   message (`member.leader_calls`). A leader that must first confirm its leadership uses the same mechanism.
+   message (`member.leader_calls`). A leader that may have been replaced forwards the requests too, so that its
+   leadership is confirmed first.
 """
 
 from collections import deque
@@ -131,9 +132,10 @@ class KeepAliveStream(CallListener):
             self.step()
 
     def step(self) -> None:
-        """Answers the queued keepalive requests in order (invariant 1).
+        """Answers the stream's queued keepalive requests in order.
 
-        Stops at a request that has to wait for the leader or for the revocation of an expired lease.
+        Stops at the first request that must be forwarded to the leader, or whose lease has expired but is not yet
+        revoked.
         """
         if self._is_forwarding:
             return
