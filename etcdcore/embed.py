@@ -4,8 +4,8 @@
         await etcd.client.put("key", "value")
 
 A process can run any number of servers, on uvloop or on asyncio's own loop. They install no signal handlers and do not
-configure logging (see `etcdcore.logs.logger`). If a server fails, the body is cancelled and `async with` raises the
-server's error.
+configure logging (see `etcdcore.logs.logger`). If a server fails, the code inside its `async with` block is cancelled
+and the server's error is raised.
 """
 
 import asyncio

@@ -52,7 +52,7 @@ class EngineFull(EngineError):
 
 
 class EngineMapFull(EngineFull):
-    """The engine's memory map cannot grow. Free disk space does not help, so the member has to stop."""
+    """The storage engine's memory map cannot grow, even if the disk has space. The member has to stop."""
 
 
 class EngineCommitFailed(EngineError):
@@ -72,7 +72,7 @@ class EngineCorrupt(EngineError):
 
 
 class CommandFormatError(ValueError):
-    """A log entry is not a valid batch of commands. It is damaged, or another version wrote it."""
+    """Raised when a log entry cannot be decoded into commands, because it is damaged or another version wrote it."""
 
 
 class RaftError(Exception):
@@ -245,19 +245,15 @@ class NoSpace(CoreError):
 
 
 class TooManyRequests(CoreError):
-    """Too many requests are in flight.
-
-    The gRPC code is UNKNOWN, because etcd sends that code by oversight and clients rely on it. The same holds for
-    `NotEnoughStartedMembers`.
-    """
+    """The request is refused because too many requests are in flight."""
 
     text: ClassVar[str] = "etcdserver: too many requests"
-    grpc_code: ClassVar[int] = UNKNOWN
+    grpc_code: ClassVar[int] = UNKNOWN  # etcd sends this code by oversight, and clients rely on it.
 
 
 class NotEnoughStartedMembers(CoreError):
     text: ClassVar[str] = "etcdserver: re-configuration failed due to not enough started members"
-    grpc_code: ClassVar[int] = UNKNOWN
+    grpc_code: ClassVar[int] = UNKNOWN  # etcd sends this code by oversight, and clients rely on it.
 
 
 class LeaseNotFound(CoreError):

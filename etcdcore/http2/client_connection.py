@@ -1,7 +1,7 @@
-"""The client side of one HTTP/2 connection. Requests are sent through `output`; responses go to a `ResponseListener`.
+"""The client side of one HTTP/2 connection: sends requests and passes the responses to a `ResponseListener`.
 
-The module reuses classes that were named for the server side. For example, on a client `Stream.is_request_ended` means
-that the response has ended.
+Some classes are shared with the server, so "request" and "response" are swapped in their names. For example,
+`Stream.is_request_ended` here means that the response has ended.
 
 Invariants:
 1. `receive_bytes` never raises. A protocol violation ends the stream, or ends the connection and sets `is_broken`.
@@ -100,7 +100,7 @@ class ResponseListener(ABC):
 
     @abstractmethod
     def stream_writable(self, stream: Stream) -> None:
-        """Called when a stream that had too much unsent data has sent most of that data, so that sending may resume."""
+        """Called when a stream's send buffer has drained after being full. The listener may write to it again."""
 
 
 @final
@@ -174,7 +174,10 @@ class ClientConnection:
         )  # Invariant 3.
 
     def open(self, head: ResponseFields) -> Stream:
-        """Opens a stream and sends the request headers. The caller sends the body through `output`."""
+        """Opens a stream and sends the request headers `head`. The caller then sends the body with `self.output`.
+
+        Despite its name, the type `ResponseFields` holds any outgoing headers.
+        """
         assert self.can_open
         stream_id = self._next_id
         self._next_id += 2
@@ -389,9 +392,10 @@ class ClientConnection:
         self.output.pump()
 
     def _receive_goaway(self, payload: bytes) -> None:
-        """Handles a GOAWAY frame: ends the streams that the server did not process with REFUSED_STREAM.
+        """Handles a GOAWAY frame.
 
-        Those are the streams above the frame's last stream id. The other streams continue.
+        Streams above the frame's last stream id end with REFUSED_STREAM, because the server did not process them. The
+        other streams continue.
         """
         if len(payload) < 8:
             raise ConnectionViolation(FRAME_SIZE_ERROR, "GOAWAY is too short")

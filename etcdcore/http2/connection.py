@@ -1,4 +1,4 @@
-"""The server side of one HTTP/2 connection. Requests go to a `ConnectionListener`; responses are sent through `output`.
+"""The server side of one HTTP/2 connection: passes requests to a `ConnectionListener` and sends the responses.
 
 The module reads no clock: the caller passes the time.
 
@@ -7,8 +7,8 @@ Invariants:
 2. A client cannot send more than its flow-control windows allow.
 3. The state that a client can create is bounded: open streams, header blocks and remembered closed streams. A token
    bucket (`Credit`) limits the rate of frames such as PING and RST_STREAM, to prevent floods.
-4. The listener is notified of a stream's reset at most once. It gets no more callbacks for a stream after the server
-   has completed the response or has reset the stream. A stream stays open when only its request has ended.
+4. A stream stays open until its response is complete or it is reset. The listener is notified of a reset at most once.
+5. Once the server has completed or reset a stream, the listener gets no more callbacks for that stream.
 """
 
 from typing import Final, final
@@ -83,7 +83,7 @@ HEADER_BLOCK_BYTES_MAX: Final = 65_536
 
 @final
 class _PartialBlock:
-    """A header block that still lacks CONTINUATION frames."""
+    """A partly received header block, which is buffered until its last CONTINUATION frame arrives."""
 
     __slots__ = ("data", "is_end", "is_self_dependent", "stream_id")
 
@@ -147,9 +147,10 @@ class Connection:
         self.broken_text = ""
         self.pong_count = 0
         self.unfinished_since_ms = -1
-        """The time at which the client began a preface, frame or header block that is still incomplete, or -1 if none.
+        """The time at which the client began to send an item that is still incomplete, or -1 if there is none.
 
-        The server uses this time to disconnect clients that send too slowly.
+        An item is the connection preface, a frame or a header block. The server uses this time to disconnect slow
+        clients.
         """
         self._send_preface()
 
@@ -296,10 +297,8 @@ class Connection:
         self._listener.request_received(stream, head)
 
     def _receive_late_block(self, stream_id: int, block: bytes, is_end: bool) -> None:
-        """Handles a HEADERS block that does not open a new stream. Normally such a block holds a request's trailers.
-
-        Even a block that is then rejected or ignored is decoded, to keep the HPACK table in sync with the client's.
-        """
+        """Handles a header block whose stream id is not new. Normally the block holds a request's trailers."""
+        # Decode even a block that is then rejected or ignored, to keep the HPACK table in sync with the client's.
         fields = self._decoder.decode(block)
         stream = self.streams.get(stream_id)
         if stream is None:

@@ -7,16 +7,14 @@ from etcdcore.http2.codes import ENHANCE_YOUR_CALM, ConnectionViolation
 CREDIT_MAX: Final = 10_000
 CREDIT_PER_MS: Final = 1
 CREDIT_PER_RESPONSE: Final = 10
-"""The number of tokens that each sent response adds to the connection's token bucket, which limits frame floods.
+"""The tokens that a client earns for each response, in the token bucket that limits its rate of control frames.
 
-Pings, settings, resets, and empty or refused frames each cost at least one token. The bucket also refills over time. A
-client that pings after every response, as Go's client does, never empties the bucket. A flooding client empties it, and
-is disconnected, within a few tenths of a second.
+The amount is enough for a client that sends a PING after every response, as Go's gRPC client does.
 """
 
 RESET_COST: Final = 2
 CREDIT_DATA_BYTES: Final = 1024
-"""The smallest outgoing DATA frame that refills the connection's token bucket, which limits frame floods.
+"""The minimum size of a DATA frame that earns the receiving client tokens in its rate limiter (`Credit`).
 
 If smaller frames counted, a client could earn unlimited tokens by opening its flow-control window byte by byte.
 """
@@ -24,7 +22,11 @@ If smaller frames counted, a client could earn unlimited tokens by opening its f
 
 @final
 class Credit:
-    """The token bucket that limits how many control frames and empty frames one client connection may send."""
+    """The token bucket that limits how many control frames and empty frames one client connection may send.
+
+    Each PING, SETTINGS, RST_STREAM, empty or refused frame costs at least one token. The bucket refills over time and
+    with each response. A flooding client empties it within a few tenths of a second and is disconnected.
+    """
 
     __slots__ = ("_left", "_now_ms")
 
@@ -46,6 +48,6 @@ class Credit:
             raise ConnectionViolation(ENHANCE_YOUR_CALM, "too many control or empty frames")
 
     def earn(self) -> None:
-        """Adds credit to the token bucket, because a response or a large DATA frame was sent to the client."""
+        """Adds tokens to the bucket. Called when the server sends a response or a large DATA frame."""
         if self._left < CREDIT_MAX:
             self._left += CREDIT_PER_RESPONSE

@@ -34,7 +34,10 @@ def encode_frame_start(kind: int, flags: int, length: int) -> bytes:
 
 @final
 class FrameStarts:
-    """A lookup table, by payload length, of the first five header bytes of short frames with one type and flags."""
+    """Precomputed frame headers, without the stream id, for one frame type and one set of flags.
+
+    There is one header for each payload length below SHORT_FRAME_BYTES.
+    """
 
     __slots__ = ("_flags", "_kind", "_short")
 

@@ -37,7 +37,9 @@ from etcdcore.http2.header_field import HeaderField
 from etcdcore.http2.request_head import RequestHead, build_request_head
 
 HEADER_LIST_BYTES_MAX: Final = 65_536
-"""The largest decoded header list, as RFC 7541 counts sizes. It is announced in SETTINGS; larger requests are refused.
+"""The limit on the decoded size of a request's headers. A request that exceeds it is refused.
+
+The size is calculated as in RFC 7541. The server announces the limit in its SETTINGS frame.
 """
 
 CACHED_HEADS_MAX: Final = 256
@@ -84,10 +86,9 @@ class HeaderDecoder:
         return head
 
     def decode(self, block: bytes) -> list[HeaderField]:
-        """Decodes a header block into its fields. Raises the same errors as `decode_head`.
+        """Decodes a header block into its fields.
 
-        A header list that is too large is decoded completely before it is refused, to keep the dynamic table in sync
-        (invariant 3).
+        Raises ConnectionViolation for invalid HPACK, and StreamViolation if the header list is too large.
         """
         fields: list[HeaderField] = []
         size = 0
@@ -108,6 +109,7 @@ class HeaderDecoder:
             else:
                 field = self._literal(block, 0x0F)
             size += field.size
+            # Decoding continues beyond the limit, to keep the dynamic table in sync (invariant 3).
             if size <= HEADER_LIST_BYTES_MAX:
                 fields.append(field)
         if size > HEADER_LIST_BYTES_MAX:

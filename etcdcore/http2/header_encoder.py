@@ -55,9 +55,9 @@ def encode_literal(name: bytes, value: bytes, mask: int, first: int) -> bytes:
 @final
 @mypyc_attr(native_class=True)
 class ResponseFields:
-    """HTTP/2 headers or trailers to send.
+    """Outgoing HTTP/2 headers or trailers, of a response or of a request.
 
-    `is_common` marks fields that are sent repeatedly, and that are therefore added to the HPACK dynamic table.
+    Set `is_common` if the same fields are sent often. The encoder then adds them to the HPACK dynamic table.
     """
 
     __slots__ = ("fields", "is_common", "plain")

@@ -1,4 +1,4 @@
-"""A header field that is validated once, when it is created, and then reused by the HPACK tables.
+"""Defines an HTTP/2 header field. A field is validated when it is created, and not each time HPACK refers to it.
 
 Source: RFC 9113 §8.2, which lists the allowed characters and the forbidden HTTP/1.1 fields.
 """

@@ -33,7 +33,7 @@ class ConnectionListener(ABC):
 
     @abstractmethod
     def stream_writable(self, stream: Stream) -> None:
-        """Called when a stream that had too much unsent data has sent most of that data, so that sending may resume."""
+        """Called when a stream's send buffer has drained after being full. The listener may write to it again."""
 
     @abstractmethod
     def ping_received(self) -> None:

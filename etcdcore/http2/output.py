@@ -35,11 +35,10 @@ STREAM_PENDING_BYTES_HIGH: Final = 64 * 1024
 """When this much of a stream's data is unsent, the stream's producer is asked to pause (`Stream.is_throttled`)."""
 
 CONNECTION_PENDING_BYTES_HIGH: Final = 32 << 20
-"""When a connection's streams together have this much unsent data, any producer that queues more is asked to pause."""
+"""The high-water mark for a connection's unsent data. Above it, any stream that queues more is throttled."""
 
 OUTPUT_STEP_BYTES: Final = 256 * 1024
-"""The limit on the output that is prepared for one socket write. More follows when the socket has accepted that write.
-"""
+"""The number of bytes to prepare for one socket write. Further DATA frames wait until that write is accepted."""
 
 _HEAD_STARTS: Final = FrameStarts(HEADERS, FLAG_END_HEADERS)
 _DATA_STARTS: Final = FrameStarts(DATA, 0)
@@ -81,14 +80,13 @@ class Output:
         """The most recently queued PING acknowledgement."""
         self._is_held = False
         self.pending_bytes = 0
-        """The bytes of all streams that wait for a flow-control window or for the socket."""
+        """The size of all streams' unsent data, which is blocked by flow control or by a full socket."""
         self.pumped_bytes = 0
-        """A running total of the bytes that were sent after first waiting for a flow-control window or for the socket.
-        """
+        """The total number of bytes sent from the streams' buffers. Data sent without buffering is not counted."""
         self._ready: Final[dict[int, Stream]] = {}
         """The streams with unsent data and an open flow-control window, in round-robin order."""
         self.drained: list[Stream] = []
-        """The streams whose writers were paused by backpressure and must now be notified that they can write again."""
+        """The streams whose full send buffers have drained. The connection has yet to report them as writable."""
         self._has_answered = False
 
     # Control frames and windows
@@ -373,7 +371,7 @@ class Output:
         return has_answered
 
     def take_drained(self) -> list[Stream]:
-        """Returns the streams whose writers were paused by backpressure and may now resume. Each is returned once."""
+        """Removes and returns the streams that are writable again, because their full send buffers have drained."""
         drained = self.drained
         self.drained = []
         return drained

@@ -13,8 +13,8 @@ from etcdcore.http2.header_field import HeaderField
 class RequestHead:
     """The validated headers of an HTTP/2 request.
 
-    Requests with identical header blocks share one instance, so treat it as read-only. The one exception is `plan`,
-    where the server caches how it routes these requests.
+    Requests with identical header blocks share one instance, so do not modify it. Only the attribute `plan`, the
+    server's cached routing decision, may be assigned.
     """
 
     __slots__ = ("authority", "content_length", "headers", "method", "path", "plan", "scheme")
@@ -27,7 +27,7 @@ class RequestHead:
         self.authority: Final = authority
         self.path: Final = path
         self.headers: Final = headers
-        """The regular fields by lower-case name. Of a repeated field, the first value is kept."""
+        """The headers by lower-case name, without pseudo-headers. A repeated header keeps only its first value."""
         self.content_length: Final = content_length
         """The declared body length, or -1 if there is none."""
         self.plan: object | None = None

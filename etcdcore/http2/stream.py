@@ -1,7 +1,7 @@
 """One HTTP/2 stream: its state, its flow-control windows and its unsent data.
 
-The table shows the transitions of RFC 9113 §5.1 that occur in a server without push. `half-closed (local)` does not
-occur, because the server resets an unfinished request when its response ends (§8.1).
+The table shows the transitions of RFC 9113 §5.1 that occur in a server without push. If the response ends before the
+request does, the server resets the stream (§8.1). So the state `half-closed (local)` never occurs.
 
     from                 input                        to
     OPEN                 client ends its request      HALF_CLOSED_REMOTE
@@ -84,14 +84,14 @@ class Stream:
         self.has_sent_head = False
         self.has_sent_end = False
         self.pending: deque[bytes] | None = None
-        """The unsent data, which waits for a flow-control window or for the socket."""
+        """The send buffer: data that is blocked by flow control or a full socket. None until it is first needed."""
         self.pending_offset = 0
         """The number of bytes of `pending[0]` that have been sent."""
         self.pending_bytes = 0
         self.trailers: ResponseFields | None = None
         """The trailers to send after the pending data."""
         self.will_end = False
-        """True if the stream ends without trailers after the pending data."""
+        """True if the last buffered data is to be followed by END_STREAM, without trailers."""
         self.is_throttled = False
         """True while so much data is pending that the sender should pause."""
 

@@ -1,7 +1,7 @@
 """Tracks the open and the recently closed streams of an HTTP/2 connection.
 
-After the server has reset a stream, frames that the client sent earlier may still arrive, and they are ignored. A frame
-on a stream that the client itself has ended is a protocol violation.
+Closed streams are remembered in order to handle frames that arrive late. If the server reset the stream, a late frame
+is ignored. If the client had ended the stream, a late frame is a protocol violation.
 """
 
 from typing import Final, final
@@ -12,8 +12,7 @@ from etcdcore.http2.stream import Stream
 CLOSED_REMEMBERED_MIN: Final = 2048
 """The minimum number of recently closed streams that a connection remembers, to recognize their late frames.
 
-Up to twice as many are kept, and then the older half is dropped at once. Dropping one entry at a time would be slow,
-because a Python dict scans its deleted slots to find the oldest entry.
+At most twice as many are remembered.
 """
 
 
@@ -29,7 +28,7 @@ class StreamTable:
         self._closed: dict[int, bool] = {}
         """Maps the id of each recently closed stream to whether this side of the connection reset the stream."""
         self._closed_before: dict[int, bool] = {}
-        """The older generation of closed streams. When `_closed` is full, its entries move here and replace these."""
+        """The previous contents of `_closed`, the map of recently closed streams, from when that map was last full."""
 
     def add(self, stream: Stream) -> None:
         self.open[stream.stream_id] = stream
@@ -45,6 +44,8 @@ class StreamTable:
         closed = self._closed
         closed[stream_id] = was_reset
         if len(closed) >= CLOSED_REMEMBERED_MIN:
+            # The older half is dropped at once. Dropping one entry at a time would be slow, because a Python dict scans
+            # its deleted slots to find the oldest entry.
             self._closed_before = closed
             self._closed = {}
 

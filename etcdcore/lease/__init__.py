@@ -1,8 +1,11 @@
 """Leases: their ids, attached keys and deadlines.
 
-Start with `lessor`. The package may import `mvcc`, `errors`, `statistics` and `varint`. It reads no clock: callers pass
-the time in milliseconds of a monotonic clock.
+- `lessor`: the lease manager (start here)
+- `expiry_queue`: the priority queue of deadlines
 
-Only the primary lessor, the one on the Raft leader, expires leases, and never before a full TTL since the last renewal.
-The applier deletes the keys of a revoked lease.
+Only the Raft leader expires a lease, at the earliest one full TTL after the last renewal. The keys of a revoked lease
+are deleted by the `apply` package.
+
+The package reads no clock: callers pass monotonic time in milliseconds. It may import `mvcc`, `errors`, `statistics`
+and `varint`.
 """

@@ -1,14 +1,14 @@
 """The lessor, etcd's name for the lease manager. Every member tracks all leases, but only the leader tracks deadlines.
 
-Leases are replicated and stored, but deadlines are not. All TTLs restart when a member becomes the leader, whose lessor
-is called the primary. At startup, the keys of each lease are rebuilt from the key index. Source: etcd
+Deadlines are neither replicated nor stored, so a new leader restarts all TTLs. As in etcd, the leader's lessor is
+called the primary. At startup, the keys of each lease are rebuilt from the key index. Source: etcd
 server/lease/lessor.go.
 
     LEASE table: key: lease id i64 BE, value: protobuf leasepb.Lease
 
 Invariants:
-1. The LEASE table holds exactly the leases in memory, except those granted since the last call of `Lessor.write`. So a
-   lease that ends before the storage engine's next commit is never written.
+1. After `Lessor.write`, the LEASE table holds exactly the leases in memory. New leases are stored only by that method,
+   so a lease that is granted and revoked between two calls is never stored.
 2. A key is attached to at most one lease, the one in its current KeyValue.
 """
 
@@ -25,7 +25,7 @@ from etcdcore.varint import decode_varint, encode_varint, to_int64
 
 TTL_MAX_S: Final = 9_000_000_000
 EXPIRED_RETRY_MS: Final = 3_000
-"""An expired lease is reported again after this time, in case its revocation was lost."""
+"""The interval at which the leader retries revoking an expired lease, in case the earlier proposal was lost."""
 
 PROMOTED_EXPIRIES_MAX: Final = 750
 """After a leader change, at most this many leases expire in one second, to avoid a burst of revocations."""
@@ -39,8 +39,8 @@ _NOT_HELD_MS: Final = 1 << 61
 class Lease:
     """One lease and its keys.
 
-    The lease expires at `deadline_ms`. The leader next checks that deadline at `queued_ms`, which is earlier if the
-    lease was renewed in the meantime. Both times are valid only on the leader.
+    `deadline_ms` is the time at which the lease expires. `queued_ms` is the time of its entry in the expiry queue,
+    which a renewal does not update. Both times are valid only on the leader.
     """
 
     __slots__ = ("deadline_ms", "keys", "lease_id", "queued_ms", "ttl_s")
@@ -158,13 +158,12 @@ class Lessor:
         self._queue.clear()
 
     def hold_expiry(self, held_ms: int) -> None:
-        """Stops the clock for lease expiry at the time `held_ms`, until `release_expiry` is called.
+        """Keeps leases whose deadline is after the time `held_ms` from expiring, until `release_expiry` is called.
 
-        Leases with a later deadline do not expire meanwhile. This protects leases whose renewals were delayed because
-        the member was busy applying a large log entry.
+        This protects leases whose renewals were delayed while the member applied a large log entry.
 
-        The clock must not be set back to before an expiry that was already reported, or the expired lease could be
-        renewed.
+        `held_ms` must not precede the deadline of a lease that `expired` has already returned. Otherwise a client could
+        renew that lease while it is being revoked.
         """
         self._held_ms = held_ms
 
@@ -174,10 +173,10 @@ class Lessor:
     def renew(self, lease_id: int, now_ms: int) -> int:
         """Restarts the TTL of a lease and returns the TTL in seconds.
 
-        Returns 0 if the lease is missing or has expired, or if this member is not the leader. An expired lease is about
-        to be revoked, so a renewal would undo an expiry that may already have been reported.
+        Returns 0 if the lease is missing or has expired, or if this member is not the leader.
         """
         lease = self.leases.get(lease_id)
+        # An expired lease is not renewed, because its revocation may already be in flight.
         if lease is None or not self.is_primary or lease.deadline_ms <= min(now_ms, self._held_ms):
             return 0
         lease.deadline_ms = now_ms + lease.ttl_s * 1000
@@ -197,7 +196,10 @@ class Lessor:
         return [lease.lease_id for lease in sorted(self.leases.values(), key=_deadline_ttl_and_id)]
 
     def expired(self, now_ms: int, limit: int) -> list[int]:
-        """Returns up to `limit` expired leases, earliest first. Each is returned periodically until it is revoked."""
+        """Returns the ids of up to `limit` expired leases, earliest first, for the caller to revoke.
+
+        A lease that still exists after EXPIRED_RETRY_MS is returned again.
+        """
         self.advance(now_ms)
         found: list[int] = []
         expiry_ms = min(now_ms, self._held_ms)
@@ -217,7 +219,10 @@ class Lessor:
         return found
 
     def next_deadline(self) -> int | None:
-        """Returns when to call `expired` next, or None. The time may be early, but never late."""
+        """Returns the earliest time at which a lease might expire, or None if no deadline is queued.
+
+        The caller should call `expired` at that time. That call may find nothing, for example after a renewal.
+        """
         return self._queue.next_deadline()
 
     def time_to_live(self, lease_id: int, now_ms: int) -> tuple[int, int]:

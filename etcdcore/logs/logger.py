@@ -1,12 +1,12 @@
-"""The logger of every module of this package. It chooses the destination of each event and configures nothing global.
+"""Provides the logger that all etcdcore modules use. It changes no global logging configuration.
 
-An event goes to the first of these that exists:
+Each log event goes to the first destination that applies:
 
-1. the logger of the embedded server in whose task it happens, if that server has log settings of its own;
+1. an embedded server's own logger, if the event comes from that server and the server has log settings;
 2. structlog, if the program has configured it, as the `etcdcore` and `zkbridge` commands do;
-3. the standard library's logger `etcdcore`. Without handlers, that writes warnings and errors to standard error.
+3. the standard library's logger `etcdcore`, which by default writes warnings and errors to standard error.
 
-`structlog.get_logger()` is not used directly, because unconfigured it prints every level to standard output.
+`structlog.get_logger()` is not used directly, because an unconfigured structlog prints every level to standard output.
 """
 
 import logging

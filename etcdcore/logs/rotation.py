@@ -20,7 +20,10 @@ SIZE_DEFAULT_MB: Final = 100
 
 @dataclass(frozen=True, slots=True)
 class RotationRules:
-    """The settings of `--log-rotation-config-json`. `maxsize` is in MiB and `maxage` in days; 0 keeps all backups."""
+    """The settings of `--log-rotation-config-json`.
+
+    `maxsize` is in MiB and `maxage` in days. For `maxage` and `maxbackups`, 0 means no limit.
+    """
 
     maxsize: int = SIZE_DEFAULT_MB
     maxage: int = 0

@@ -64,7 +64,10 @@ def set_up_logs(config: ServerConfig) -> None:
 
 @contextmanager
 def embedded_logger(config: ServerConfig) -> Iterator[BindableLogger | None]:
-    """Yields a logger for an embedded server, or None if all log settings are at their defaults. Raises ConfigError."""
+    """Yields a logger that follows an embedded server's log settings. Raises ConfigError.
+
+    Yields None if all log settings have their defaults. The server then uses the host program's logging.
+    """
     settings = (config.log_level, config.log_format, tuple(config.log_outputs), config.enable_log_rotation)
     if settings == ("info", "json", ("default",), False):
         yield None

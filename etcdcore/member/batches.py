@@ -50,7 +50,7 @@ class Batch:
         """The time at which the batch was created, on the member's monotonic clock."""
         self.is_leader_only = False
         self.was_sent = False
-        """True if a leader may have the batch in its log and may still commit it."""
+        """True once the batch was proposed to a leader, for as long as that proposal might still be committed."""
 
 
 def pack_batches(

@@ -62,7 +62,7 @@ from etcdcore.types import MemberId
 HEALTHY_S: Final = 5.0
 """A peer must have been connected this long to count as healthy in etcd's `--strict-reconfig-check`."""
 HASH_STEP: Final = 1000
-"""The number of records hashed in one step, which takes about a millisecond."""
+"""The number of stored records that are hashed without yielding to the event loop: about a millisecond of work."""
 _NOT_HASHED: Final = ((META, b"consistent_index"), (META, b"term"), (META, b"storageVersion"))
 _VERSION: Final = compile_pattern(r"([0-9]{1,9})\.([0-9]{1,9})(?:\.[0-9]{1,9}(?:[-+].*)?)?")
 
@@ -102,11 +102,12 @@ class Administration:
         self.quota_bytes: Final = config.quota_bytes
         """The limit on the size of the store, or 0 for no limit."""
         self._alarm_raised: Waiter | None = None
-        """Awaits the outcome of the last NOSPACE alarm that this member has submitted."""
+        """The future result of the last NOSPACE alarm that this member submitted, or None before the first.
+        """
         self._grown_count = 0
-        """The store's total of puts and lease grants, as of the storage engine's last commit.
+        """The number of puts plus the number of lease grants, as of the storage engine's last commit.
 
-        The quota is checked after a commit only if this total has changed.
+        If the sum is unchanged at the next commit, the quota check is skipped.
         """
         self.is_learner = False
         """Whether this member is a learner. The value is cached because every client call checks it."""
@@ -172,10 +173,10 @@ class Administration:
         return NoSpace()
 
     def note_commit(self) -> None:
-        """Activates the NOSPACE alarm if recent puts or lease grants have filled the quota.
+        """Activates the NOSPACE alarm if the store has reached its quota. Called after each storage engine commit.
 
-        Called after each commit of the storage engine. Other commands never activate the alarm, so a store over its
-        quota still accepts deletions, compactions and the deactivation of the alarm.
+        Does nothing unless the commit includes a put or a lease grant. So a store over its quota still accepts
+        deletions, compactions and the deactivation of the alarm.
         """
         quota = self.quota_bytes
         if not quota:
@@ -190,7 +191,7 @@ class Administration:
     async def settle_alarm(self) -> None:
         """Waits until the NOSPACE alarm that this member has submitted, if any, is applied.
 
-        A client whose write is then refused for lack of space finds the alarm when it lists the alarms.
+        Call this before listing the alarms, so that a client that has just received NoSpace sees the alarm.
         """
         raised = self._alarm_raised
         if raised is not None:
@@ -373,8 +374,8 @@ class Administration:
     async def hash_kv(self, revision: int) -> KvHash:
         """Returns etcd's HashKV of the history up to `revision`, where 0 means the current revision.
 
-        Raises an error for a compacted or future revision. As an exception, the revision of a compaction is accepted:
-        the result is the hash of the history just before that compaction removed any records.
+        If the store was compacted at exactly `revision`, returns the hash from just before that compaction. Raises an
+        error for any other compacted revision, and for a future revision.
         """
         state = self._state
         while (kept := state.hashes.find(revision)) is None:
@@ -388,11 +389,12 @@ class Administration:
         return kept
 
     def _step_hash(self, run: HashRun, store: Store, revision: int, before: int | None) -> bool:
-        """Adds the next HASH_STEP records to a HashKV computation. Returns False if the computation must start over.
+        """Adds the next HASH_STEP records to the HashKV computation `run`.
 
-        It must start over if a snapshot has replaced the store. It also must if, since the computation began, a
-        compaction at `revision` has started or has computed its own hash.
+        Returns False if the computation is outdated and must start over.
         """
+        # Start over if a snapshot has replaced the store, or if a compaction at `revision` has started or has computed
+        # its own hash since this computation began.
         if self._state.store is not store or self._compacted_before(revision) != before:
             return False
         error = run.step(HASH_STEP)
@@ -401,10 +403,9 @@ class Administration:
         return True
 
     def _compacted_before(self, revision: int) -> int | None:
-        """Returns the revision of the compaction that preceded the running compaction at `revision`.
+        """Returns the revision of the previous compaction, if a compaction at `revision` has yet to be hashed.
 
-        The running compaction's hash covers the history between these two revisions. Returns None if no compaction at
-        `revision` is waiting to be hashed.
+        Otherwise returns None. A compaction's hash covers the history since the previous compaction.
         """
         compaction = self._state.store.compaction
         if compaction is None or not self._config.hash_compactions or not revision:
@@ -436,7 +437,10 @@ class Administration:
         return crc, page[-1][0] + b"\0" if page else None
 
     async def defragment(self) -> None:
-        """Rewrites the storage file without its free pages. Reads continue; writes are logged and applied later."""
+        """Rewrites the storage file without its free pages.
+
+        Reads continue meanwhile. Writes still enter the Raft log, but are applied only afterwards.
+        """
         await self._rewrite_engine()
 
 

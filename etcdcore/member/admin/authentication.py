@@ -1,12 +1,11 @@
 """Checks passwords and tokens to establish a caller's identity. Permissions are checked elsewhere.
 
-Hashing a password takes a tenth of a second by design, so it runs in threads. A plain password never reaches the Raft
-log, a log line or the cache.
+Hashing a password takes a tenth of a second by design, so it runs in threads, and successful checks are cached.
 
 Invariants:
 1. At most PASSWORDS_WAITING_MAX passwords are being hashed or queued. Further ones are refused.
-2. The cache of verified passwords is bounded. It holds keyed digests that include the stored hash, so a changed
-   password misses the cache and a memory dump reveals no password.
+2. The cache is bounded, and a password change invalidates the user's cached check.
+3. A plain password never reaches the Raft log, a log line or the cache.
 """
 
 import asyncio
@@ -47,7 +46,10 @@ PASSWORDS_WAITING_MAX: Final = 256
 """The limit on passwords that are being hashed or queued: about half a minute of work for two threads."""
 VERIFIED_MAX: Final = 1024
 ATTEMPTS_MAX: Final = 10
-"""The limit on attempts of one login. A login starts over if users or roles change while it is being checked."""
+"""The most times that the server checks the password for one login request.
+
+The check is repeated if users or roles changed while it ran.
+"""
 _THREADS: Final = 2
 
 
@@ -119,6 +121,8 @@ class Authentication:
 
     async def _is_password(self, password: str, stored: bytes) -> bool:
         data = password.encode()
+        # The digest includes the stored hash, so a changed password misses the cache. The cache holds only this keyed
+        # digest, so a memory dump reveals no password.
         digest = hmac.digest(self._secret, stored + b"\0" + data, "sha256")
         if digest in self._verified:
             return True

@@ -1,4 +1,4 @@
-"""Makes each membership change exactly once, and answers the client on the member that received the request.
+"""Carries out each membership change exactly once, whichever member receives the client's request.
 
 A follower gives the change a unique number and sends it to the leader. The follower repeats that message until it
 applies the change's log entry, and then answers its client. So neither a lost message nor a leader change leaves the
@@ -8,11 +8,11 @@ Invariants:
 1. Every member remembers the numbers of the changes in its log, so a leader never proposes the same change twice.
 2. A leader proposes a change only after it has applied the entries of all earlier leaders.
 3. The changes requested on one member are serialized.
-4. A member that asks for its own removal might never receive that log entry, because replication to it stops. So the
-   request also succeeds when a peer reports that the member has been removed.
-5. If a snapshot arrives while a change is pending, a refusal of the change is reported as a timeout (outcome unknown).
-   Snapshots do not contain the numbers of changes. So a repeated request may have been refused only because the first
-   attempt had already succeeded.
+4. A member that is being removed might never receive the log entry of its removal. So a request to remove this member
+   also succeeds when a peer reports the removal.
+5. If a snapshot arrives while a change is pending and the change is then refused, the client gets a timeout (outcome
+   unknown). The snapshot may already include the change, but does not record its number, so the refusal may be of a
+   duplicate.
 """
 
 import asyncio
@@ -90,7 +90,7 @@ class MembershipChanges(MembershipHandler):
         self._snapshot_count = 0
         self._is_removed = False
         self._leaving: asyncio.Timeout | None = None
-        """The timeout of the pending request, if a client has asked this member to remove itself. Otherwise None."""
+        """The timeout of the pending request to remove this member from the cluster, or None without such a request."""
         self.changing: Final = asyncio.Lock()
 
     async def make(self, change: MemberChange) -> None:
@@ -121,10 +121,9 @@ class MembershipChanges(MembershipHandler):
             self._leaving = None
 
     def note_snapshot(self) -> None:
-        """Records that a snapshot is being installed.
+        """Records that a snapshot is being installed, which may already include a pending membership change.
 
-        The snapshot may already include a pending membership change. This member then never sees that change's log
-        entry.
+        If that change is later refused, its outcome is reported as unknown.
         """
         self._snapshot_count += 1
 
@@ -225,7 +224,10 @@ class MembershipChanges(MembershipHandler):
         return None
 
     def decided(self, encoded: bytes, error: CoreError | None) -> None:
-        """Records the outcome of an applied membership change, and completes this member's request for it, if any."""
+        """Records the outcome of a membership change whose log entry was applied. `error` is None on success.
+
+        If a request on this member is waiting for the change, that request is answered.
+        """
         number = decode_change(encoded).number
         if len(self._decided) >= DECIDED_MAX:
             del self._decided[next(iter(self._decided))]

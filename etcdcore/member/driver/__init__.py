@@ -1,5 +1,5 @@
 """Drives Raft for one member: submits commands, writes the log and applies entries.
 
-Start with `driver`. The package does no I/O itself. It uses only the interfaces in `member.ports`, so simulators run it
-unchanged. May import `member.state` and the layers below it.
+Start with the module `driver`. All I/O goes through the interfaces in `member.ports`, so the same code also runs in
+simulation tests. The package may import `member.state` and the layers below it.
 """

@@ -10,10 +10,9 @@ is sent in the third iteration, when it has 20.
 from typing import Final, final
 
 ITERATIONS_MAX: Final = 16
-"""The longest delay of a batch of requests, in event-loop iterations.
+"""The most event-loop iterations for which a batch is held so that more requests can join it.
 
-An iteration is much shorter than a disk sync or a round trip. A timer is not used, because the process would be idle
-until the timer fires.
+An iteration is much shorter than a disk sync or a round trip. A timer would leave the process idle until it fires.
 """
 
 

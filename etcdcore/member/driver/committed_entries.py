@@ -84,7 +84,7 @@ class CommittedEntries:
         self._clock: Final = clock
         self._host: Final = host
         self._grace: Final = grace
-        """Postpones elections and lease expiry after a slow log entry has blocked this member's event loop."""
+        """The object that postpones elections and lease expiry after a slow log entry has blocked the event loop."""
         self._entries: Final[deque[Entry]] = deque()
         self._decoder: Final = BatchDecoder()
         self._is_apply_scheduled = False
@@ -96,7 +96,7 @@ class CommittedEntries:
             self._host.want_apply()
 
     def begin_apply(self) -> None:
-        """Clears the flag that marks applying as scheduled, so that `apply_soon` can schedule it again."""
+        """Records that the call scheduled by `apply_soon` has started, so that another call can be scheduled."""
         self._is_apply_scheduled = False
 
     def add(self, entries: Sequence[Entry]) -> None:

@@ -2,15 +2,15 @@
 
     submitted command -> batch -> Raft entry -> durable in the log -> committed -> applied -> result to the submitter
 
-The driver has no event loop or thread, and does I/O only through the interfaces in `member.ports`. One owner calls the
-driver: the member or a simulator. Any method may raise an exception from a listener, the storage engine or an
-assertion. The owner then calls `fail` once, and makes no further calls.
+The driver has no event loop or thread, and does I/O only through the interfaces in `member.ports`. Its only caller is
+the member, or a simulator in tests. Any method may raise an exception from a listener, the storage engine or an
+assertion. The caller must then call `fail` once, and make no further calls.
 
 Invariants:
 1. The steps of a Ready run in the order that `raft.raw_node` documents.
-2. Each `Proposal` (a submitter's callback) gets exactly one call, of `applied` or `dropped`.
-3. A command's outcome is reported as unknown only when the member stops or installs a snapshot. `is_outcome_unknown`
-   then holds for the error. Any other error means that no member will ever apply the command.
+2. Each submitter is notified exactly once, through `Proposal.applied` or `Proposal.dropped`.
+3. A command fails with an unknown outcome (see `is_outcome_unknown`) only when the member stops or installs a snapshot.
+   Any other failure means that no member will ever apply the command.
 """
 
 from typing import Final, final
@@ -45,20 +45,14 @@ from etcdcore.raft.storage import MemoryStorage
 from etcdcore.types import MemberId, Term
 
 GROUP_COMMANDS_MANY: Final = 128
-"""The number of waiting commands at which a new log write starts as soon as the previous write ends.
-
-With fewer commands, the member first applies the entries just written. The clients that get their results then send
-more commands, which join the same write. This pays off because the log's thread must compete with the event loop for
-the GIL, so waking that thread for a few commands is expensive.
-"""
+"""The number of queued commands that is enough to start the next log write without waiting for more commands."""
 
 
 @final
 class Driver:
     """The entry point for every event of a Raft member: requests, ticks, peer messages and completed log writes.
 
-    Submitted commands, linearizable reads, log writes and committed entries are each delegated to a separate object.
-    `raft` reads entries from `log`, the log in memory. Committed entries are applied to `state`.
+    The constructor's `log` is the in-memory Raft log, and `state` is the state machine.
     """
 
     def __init__(
@@ -75,7 +69,7 @@ class Driver:
         host: Host,
         nonce: int,
     ) -> None:
-        """`nonce` is a 64-bit number that must differ for each start of the member."""
+        """Creates the driver. `nonce` is a 64-bit number that must differ for each start of the member."""
         self.raft: Final = raft
         self._log: Final = log
         self.state: Final = state
@@ -122,7 +116,7 @@ class Driver:
         )
         self._stall: Final = StallWatch(config.election_ticks)
         self._held: Ready | None = None
-        """A Ready that contains a snapshot. No Ready is processed until that snapshot is installed."""
+        """The Ready whose snapshot is waiting to be installed, or None. While it is set, no Ready is processed."""
         self._held_token = 0
         """The sequence number of the log write that records the snapshot in `_held`, or 0 once that write is durable.
         """
@@ -130,9 +124,10 @@ class Driver:
     # --- requests ---
 
     def submit(self, command: Command, proposal: Proposal | None, leader_only: bool = False) -> None:
-        """Queues a command. Commands wait for a leader, and are applied in submission order across leader changes.
+        """Queues a command until there is a leader. Commands are applied in submission order, even if the leader
+        changes.
 
-        A `leader_only` command is never sent to another leader. It fails unless this member leads, has applied all
+        With `leader_only`, the command is never forwarded. It fails unless this member is the leader, has applied all
         entries of earlier terms, and appends the command in the current term.
         """
         self.submissions.submit(command, proposal, leader_only)
@@ -198,10 +193,13 @@ class Driver:
         self.state.tokens.advance(self.now_ms())
 
     def _blocking_token(self) -> int:
-        """Returns a number that identifies what the leader's disk is waiting for, in order to detect a stalled disk.
+        """Returns the state of the leader's disk as a number, for detecting a stalled disk.
 
-        If a log write is unfinished, the result is the sequence number of the oldest such write. Otherwise it is
-        DISK_FULL on a full disk, and 0 on a healthy one. On a follower the result is always 0.
+        The result is the first of these that applies:
+        - 0 on a follower
+        - the sequence number of the oldest unfinished log write
+        - DISK_FULL if the disk is full
+        - 0 otherwise
         """
         if not self.raft.is_leader:
             return 0
@@ -278,6 +276,9 @@ class Driver:
             self._held_token = 0
             self._host.install_snapshot(self._held.snapshot)
         submissions = self.submissions
+        # With few commands queued, first apply the entries just written. The clients that get their results then send
+        # more commands, which join the next write. Waking the log's thread for a few commands is expensive, because it
+        # competes with the event loop for the GIL.
         if not log_writes.is_syncing and submissions.count >= GROUP_COMMANDS_MANY:
             self._flush()
         self.process_ready()
