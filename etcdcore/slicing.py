@@ -33,14 +33,13 @@ A small write needs about five iterations, so long-running work delays the write
 """
 
 REST_SHARE: Final = 0.25
-"""After long-running work overruns its time limit, the work pauses for this fraction of the overrun.
+"""The length of the pause after long-running work exceeds SLICE_S, as a fraction of the excess time.
 
-A small write needs several event-loop iterations. The pause lets those iterations run without a slow step of
-long-running work in each of them.
+During the pause the event loop iterates quickly. That helps small writes, each of which needs several iterations.
 """
 
 REST_S_MIN: Final = 0.001
-"""The shortest pause of long-running work. A shorter pause is skipped, because the loop's timers are too coarse."""
+"""A pause of long-running work is skipped if it is shorter than this, because the loop's timers are too coarse."""
 
 _Result = TypeVar("_Result")
 

@@ -1,8 +1,7 @@
 """Counters and histograms that the store and the member update, and that the metrics endpoints read.
 
 They are updated on hot paths, so they use no locks and no metrics library. Another thread may read them at any time and
-sees slightly stale values. Example: with bounds (1.0, 2.0), observing 0.5, 2.0 and 9.0 gives the counts [1, 1, 1] and
-the sum 11.5.
+sees slightly stale values.
 """
 
 from bisect import bisect_left
@@ -24,7 +23,10 @@ HANDLING_BOUNDS_S: Final[tuple[float, ...]] = (0.005, 0.01, 0.025, 0.05, 0.1, 0.
 
 @final
 class Histogram:
-    """Counts observations in buckets with the given upper bounds, plus one last bucket without a bound."""
+    """Counts observed values in buckets. `bounds` are the inclusive upper bounds; an extra bucket takes larger values.
+
+    Example: with bounds (1.0, 2.0), observing 0.5, 2.0 and 9.0 gives the counts [1, 1, 1] and the sum 11.5.
+    """
 
     __slots__ = ("bounds", "counts", "highest", "lowest", "sum")
 
@@ -133,7 +135,7 @@ class MemberCounts:
         """The number of failed promotions, by error text."""
         self.slow_apply_count = 0
         self.slow_apply_s = SLOW_APPLY_S
-        """The threshold above which the time to apply one log entry is counted as slow."""
+        """Applying a log entry counts as slow if it takes longer than this."""
         self.commit_s: Final = Histogram(DISK_BOUNDS_S)
         """The durations of the storage engine's commits, excluding commits without writes."""
         self.checkpoint_s: Final = Histogram(DISK_BOUNDS_S)

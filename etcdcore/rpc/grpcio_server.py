@@ -25,7 +25,7 @@ from etcdcore.rpc.urls import parse_listen_url
 _log = get_logger()
 
 STREAM_QUEUE_BYTES_HIGH: Final = 64 * 1024
-"""A streaming call stops being writable when this much of its output is queued."""
+"""When a streaming call has this many response bytes queued, its service must pause sending."""
 
 _STATUS: Final[dict[int, grpc.StatusCode]] = {code.value[0]: code for code in grpc.StatusCode}
 
@@ -68,7 +68,7 @@ class _GrpcioCall(Call):
 
 @final
 class _UnaryCall(_GrpcioCall):
-    """A unary call whose response completes a future, which grpcio's handler task awaits."""
+    """A unary call served through grpcio. The response is stored in the future `answer`."""
 
     __slots__ = ("answer",)
 
@@ -266,9 +266,9 @@ class GrpcioServer:
         )
 
     async def start(self, urls: Sequence[str], credentials: grpc.ServerCredentials | None = None) -> list[int]:
-        """Listens on every URL and returns the ports (1 for a unix socket). The secure URLs use `credentials`.
+        """Listens on every URL and returns the port numbers. For a unix socket, grpcio returns the placeholder 1.
 
-        Raises ListenUrlError and OSError.
+        `credentials` is required for TLS URLs. Raises ListenUrlError and OSError.
         """
         ports = [self._bind(url, credentials) for url in urls]
         await self._server.start()

@@ -37,7 +37,10 @@ class HttpResponse:
 class HttpHandler(ABC):
     @abstractmethod
     async def handle(self, request: HttpRequest) -> HttpResponse:
-        """Returns the response to a request, and must not raise for bad input. Cancelled if the client disconnects."""
+        """Returns the response to a request. Bad input must produce an error response, not an exception.
+
+        The server cancels this coroutine if the client disconnects.
+        """
 
     def takes_websocket(self, request: HttpRequest) -> bool:
         """Returns whether to accept a websocket upgrade. A declined upgrade is handled as an ordinary request."""

@@ -18,7 +18,7 @@ _log = get_logger()
 
 @final
 class _MalformedRequestFilter(logging.Filter):
-    """Drops aiohttp's tracebacks for malformed requests, with which any client could fill the log."""
+    """Keeps aiohttp from logging a traceback for a malformed request, so that a client cannot flood the log."""
 
     def filter(self, record: logging.LogRecord) -> bool:
         return not record.exc_info or not isinstance(record.exc_info[1], HttpProcessingError)
@@ -29,9 +29,9 @@ _library_log.addFilter(_MalformedRequestFilter())
 
 PIECE_BYTES_MAX: Final = 64 * 1024
 HALF_CLOSED_S_MAX: Final = 1.0
-"""How long a connection stays open for responses after the client has half-closed it.
+"""The longest time for which the server keeps sending responses after the client has half-closed the connection.
 
-The time is limited because the server cannot distinguish a half-closed connection from a fully closed one.
+A limit is needed because the client may be gone: the server cannot distinguish a full close from a half-close.
 """
 HALF_CLOSED_QUIET_S: Final = 0.05
 
@@ -65,9 +65,9 @@ class _Connection(web.RequestHandler):
         return True
 
     def end_when_quiet(self) -> None:
-        """Closes a half-closed connection after a short delay, unless a request is then in progress.
+        """Schedules a check that closes this half-closed connection if no request is in progress.
 
-        The delay lets a pipelined request start.
+        The check is delayed briefly, so that a pipelined request has time to start.
         """
         asyncio.get_running_loop().call_later(HALF_CLOSED_QUIET_S, self._end_if_quiet)
 
@@ -121,7 +121,10 @@ class Http1Server:
 
 
 async def _body_of(request: web.BaseRequest) -> AsyncIterator[bytes]:
-    """Yields the request body, after answering `Expect: 100-continue`. curl sends that header for bodies from 1 MiB."""
+    """Yields the chunks of the request body. First sends `100 Continue` if the client expects it.
+
+    curl expects `100 Continue` when it uploads 1 MiB or more.
+    """
     if request.headers.get("Expect", "").lower() == "100-continue":
         writer = request.writer
         await writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")

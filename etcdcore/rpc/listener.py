@@ -56,9 +56,9 @@ SWEEP_INTERVAL_S_MIN: Final = 0.05
 ALPN_PROTOCOLS: Final = ("h2", "http/1.1")
 """The protocols that a server's TLS context must offer."""
 CERTIFICATE_REFUSED: Final = b"BAD CERTIFICATE\n"
-"""The bytes that a cluster member sends when it has dialed a peer and rejects the name in the peer's certificate.
+"""The message that a connecting member sends if it rejects the name in the listening member's TLS certificate.
 
-The name is checked after the TLS handshake, so this message substitutes for a TLS alert. The peer logs the refusal.
+A TLS alert cannot be used, because the name is checked after the handshake. The listening member logs the rejection.
 """
 
 
@@ -92,7 +92,10 @@ class SecondaryProtocol(Protocol):
 
     @property
     def preface(self) -> bytes:
-        """The bytes that start a connection. The first SNIFF_BYTES must differ from those of every HTTP method."""
+        """The bytes with which every connection of this protocol starts.
+
+        The listener checks only the first SNIFF_BYTES bytes, so no HTTP request may start with the same bytes.
+        """
 
     def take_over(self, transport: asyncio.Transport, data: bytes) -> None:
         """Takes over a connection. `data` is everything received so far, and may hold only part of the preface."""
@@ -332,10 +335,10 @@ class _Sniffer(asyncio.Protocol):
         self.abort()
 
     def _send_refusal(self, secondary: SecondaryProtocol | None) -> None:
-        """Sends an error message to a peer whose TLS certificate was refused, and closes the connection.
+        """Notifies a peer that its TLS certificate was refused, and closes the connection.
 
-        It is too late for a TLS alert, because the handshake is complete. The message is therefore encoded in
-        `secondary`, the non-HTTP protocol that cluster members speak on this port.
+        The message uses `secondary`, the protocol that cluster members speak on this port. A TLS alert cannot be used,
+        because the handshake is already complete.
         """
         data, self._data = self._data, b""
         if secondary is not None and self._transport is not None and not self._transport.is_closing():

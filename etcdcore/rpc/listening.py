@@ -119,7 +119,7 @@ def _cannot_listen(url: Url, flag: str, error: OSError) -> str:
 
 
 def port_tls(config: ServerConfig, tls: TlsConfig, urls: Sequence[str], port: str = "client") -> "ServerTls | None":
-    """Returns the TLS setup for the URLs of one port, or None if none of them is secure."""
+    """Returns the server-side TLS settings for one port, or None if none of the port's `urls` uses TLS."""
     if not any(parse_url(url).is_secure for url in urls):
         if tls.is_set and urls:
             _log.warning("the URLs are not https, so the certificate is not used", urls=list(urls))
@@ -154,10 +154,9 @@ def check_certificates(config: ServerConfig, tls: TlsConfig, port: str, urls: Se
 
 
 def check_enforceable(tls: TlsConfig, port: str) -> None:
-    """Raises ConfigError if the TLS flags require client certificates, but the server could not verify them.
+    """Raises ConfigError if a TLS flag asks for client certificates, but a file needed to verify them is not set.
 
-    An example is `--client-cert-auth` without `--cert-file`. etcd itself starts with such flags and then accepts every
-    client.
+    For example, `--client-cert-auth` needs `--cert-file`. etcd would start without that file and accept every client.
     """
     flags = ", ".join(_checking_flags(tls, port))
     prefix = "" if port == "client" else f"{port}-"

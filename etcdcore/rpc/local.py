@@ -1,6 +1,6 @@
 """An in-process transport: passes serialized messages directly to the services, without gRPC.
 
-Streams have backpressure. When MESSAGES_HIGH responses are unread, the call stops being writable.
+On a streaming call, the service must pause sending while the client has MESSAGES_HIGH unread responses.
 """
 
 import asyncio

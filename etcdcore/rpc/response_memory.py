@@ -1,12 +1,10 @@
-"""Limits the memory of a server's responses, from when they are built until the socket accepts them.
+"""Limits the memory that a server uses for responses which are being built or are not sent yet.
 
-Memory is counted per `Holder`, which is either one connection's unsent responses or one response that is being built.
-
-- When the total reaches the limit (`bytes_max`), the building of large responses pauses.
-- The largest holder is exempt: it does not count towards the total, and it may always grow. A single huge response
-  therefore does not block the others, and at least one response can always be finished.
-- Watch responses and small responses, such as the pages of a paginated range, may exceed the limit by half.
-- A client that has stopped reading is disconnected when other responses need its memory.
+- When the total reaches the limit (`bytes_max`), the server pauses building large responses.
+- Watch responses and small responses, such as the pages of a paginated range, continue up to 1.5 times the limit.
+- The one connection or response that uses the most memory is left out of the total, and is never paused. A single huge
+  response therefore does not block the others, and at least one response can always be finished.
+- A client that has stopped reading is disconnected when other responses need the memory.
 """
 
 from collections.abc import Callable
@@ -15,13 +13,16 @@ from typing import Final, final
 RESPONSE_BYTES_MAX: Final = 256 << 20
 """The default size limit of one response (`--max-response-bytes`)."""
 SMALL_SHARE: Final = 32
-"""A response counts as small if it uses less than 1/32 of the server's memory limit for responses (4 MiB by default).
+"""The server's memory limit for responses, divided by this number, is the size below which a response is small.
 
-When that limit is reached, large responses have to wait, but small ones may still use an additional reserve.
+By default that size is 4 MiB. When the limit is reached, large responses wait, while small ones use a reserve.
 """
 STALL_S: Final = 10.0
 PROGRESS_BYTES_MIN: Final = 1 << 20
-"""A client that reads fewer bytes than this within STALL_S may be disconnected when other responses need its memory."""
+"""The number of bytes that a client must read every STALL_S seconds while the server is short of response memory.
+
+A slower client may be disconnected.
+"""
 
 
 @final
@@ -43,7 +44,10 @@ class Holder:
         self.observed_sent_bytes = 0
 
     def hold(self, held_bytes: int, sent_bytes: int = 0) -> None:
-        """Records the size of the responses in memory now, and the total bytes that the client has read so far."""
+        """Updates this object's byte counts and the server's total.
+
+        `held_bytes` is the current size of the responses in memory. `sent_bytes` is the total sent so far.
+        """
         memory = self._memory
         memory.held_bytes += held_bytes - self.held_bytes
         self.held_bytes = held_bytes
@@ -57,9 +61,9 @@ class Holder:
             self.observed_s = -1.0
 
     def excuse(self, seconds: float) -> None:
-        """Extends the time that the client has to read its responses before it is disconnected as too slow.
+        """Gives the client `seconds` more to read its responses before it can be disconnected as too slow.
 
-        Used when the server itself has delayed the response by `seconds`.
+        Call this method when the server, not the client, has caused a delay.
         """
         if self.observed_s >= 0:
             self.observed_s += seconds

@@ -62,9 +62,9 @@ class HandshakeWitness(ABC):
 
     @abstractmethod
     def handshake_began(self) -> list[str]:
-        """Called when a TLS handshake starts, in the task that runs the handshake.
+        """Returns an empty list that will receive the server name (SNI) which the client requests in its TLS handshake.
 
-        Returns a list to which the server name that the client requests (SNI) is appended later.
+        Must be called just before the handshake, in the task that runs the handshake.
         """
 
     @abstractmethod
@@ -82,9 +82,10 @@ class HandshakeWitness(ABC):
 
 @final
 class SecurePort:
-    """Accepts connections between `start` and `close`, and runs their TLS handshakes as tasks of `group`.
+    """Accepts connections on a listening socket and runs their TLS handshakes.
 
-    Plaintext connections are accepted only if `new_plain` is given.
+    Each handshake is a task in `group`. Plaintext connections are also accepted if the constructor gets the protocol
+    factory `new_plain`.
     """
 
     def __init__(

@@ -88,7 +88,7 @@ class EtcdError(Exception):
     def may_have_applied(self) -> bool:
         """Returns whether the failed write or lease call may still have taken effect, or may take effect later.
 
-        An error that this client does not recognize gives True, which is the safe assumption.
+        To be safe, returns True for an unknown error.
         """
         return self.was_sent and self.text not in _WITHOUT_EFFECT and not self.text.startswith(_TOO_LARGE_FOR_GRPC)
 

@@ -1,9 +1,12 @@
-"""Presents a websocket to the HTTP handler as one streaming request.
+"""Adapts a websocket so that the HTTP handler can serve it as one streaming POST request.
 
-Received frames become chunks of the request body, and each line of the response becomes a frame. This follows
-github.com/tmc/grpc-websocket-proxy, which etcd puts in front of its gateway. The request is always a POST. Browsers
-cannot set headers, so a token may come as the subprotocol `Bearer, <token>` or the cookie `token`. The response status
-is not sent. When the response ends we send a close frame, whereas etcd drops the connection.
+- Each frame from the client becomes a chunk of the request body.
+- Each line of the response body becomes a frame. The HTTP status is not sent.
+- Browsers cannot set headers on a websocket, so the auth token may be sent as the subprotocol `Bearer, <token>` or in
+  the cookie `token`.
+
+etcd's gateway does the same through github.com/tmc/grpc-websocket-proxy. One difference: when the response ends, this
+module sends a close frame, whereas etcd drops the connection.
 """
 
 import asyncio
@@ -16,7 +19,7 @@ from aiohttp import WSMsgType, web
 from etcdcore.rpc.http import HttpHandler, HttpRequest
 
 MESSAGE_BYTES_MAX: Final = 8 << 20
-"""The size limit of one websocket message. The HTTP handler applies a smaller limit to the requests in the messages."""
+"""The size limit of one websocket message. The HTTP handler has its own, smaller limit on the size of a request."""
 FRAMES_MAX: Final = 16
 """Reading from the socket pauses when this many frames wait for the handler."""
 CLOSE_TIMEOUT_S: Final = 1.0

@@ -1,4 +1,10 @@
-"""An etcd server: a member with its services, client ports and peer port. Start with `server`.
+"""An etcd server: one Raft member with its gRPC services and its ports.
+
+- `server`: startup and shutdown (start reading here)
+- `client_ports`: the listeners for clients and metrics
+- `peer_port`: the listener for other members
+- `corruption`: the comparison of the members' hashes
+- `startup_log`: the settings that are logged at startup
 
 The package may import all of etcdcore except `cli` and `embed`.
 """

@@ -1,8 +1,11 @@
-"""Detects corruption: the leader compares the members' hashes and raises a CORRUPT alarm for each member that differs.
+"""Detects corruption by comparing the members' hashes of the key-value store.
 
-Hashes are taken at one revision, and are compared only between members with the same compacted revision. The majority's
-hash counts as correct. Without a majority, the alarm is raised for member id 0. While any CORRUPT alarm is active, all
-members refuse writes. Source: etcd server/etcdserver/corrupt.go.
+The leader raises a CORRUPT alarm for each member whose hash differs from the majority's. If there is no majority, the
+leader raises one alarm with member id 0, which denotes the whole cluster. While any CORRUPT alarm is active, all
+members refuse writes.
+
+All hashes are taken at the same revision. Only members that have compacted to the same revision are compared. Source:
+etcd server/etcdserver/corrupt.go.
 """
 
 import asyncio

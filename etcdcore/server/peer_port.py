@@ -46,8 +46,8 @@ PUBLISH_PAUSE_S: Final = 0.2
 async def publish(member: Member, peer_urls: Sequence[str] = ()) -> None:
     """Publishes this member's name and client URLs to the cluster, retrying until a leader commits them.
 
-    If this is the only member, its peer URLs in the member list are also updated to `peer_urls`. In a larger cluster
-    they are not, because the operator must change them with `etcdctl member update`.
+    In a single-member cluster, also sets the member's peer URLs to `peer_urls`. In a larger cluster, the operator must
+    change peer URLs with `etcdctl member update`.
     """
     while True:
         try:
@@ -73,7 +73,7 @@ class PeerPort:
     def __init__(
         self, config: ServerConfig, removed: Callable[[], None] | None = None, roster: Roster | None = None
     ) -> None:
-        """`removed` is called when a peer reports that this member was removed from the cluster."""
+        """The callback `removed` runs when a peer reports that this member was removed from the cluster."""
         self._config: Final = config
         self._roster: Final = roster
         self._removed: Final = removed
@@ -83,7 +83,7 @@ class PeerPort:
         self._serving: asyncio.Task[None] | None = None
 
     def connect(self, member: Member) -> PeersPort:
-        """Creates the transport through which the member reaches its peers."""
+        """Creates the transport that `member` uses to send messages to its peers. Opens no connection yet."""
         silence_s = SILENCE_ELECTION_TIMEOUTS * self._config.election_timeout_ms / 1000
         side = MemberSide(member, time.time_ns(), self._note_removal, self._roster)
         has_port = bool(self._config.listen_peer_urls)
@@ -157,7 +157,10 @@ class PeerPort:
 
 @final
 class _PeerPages(HttpHandler):
-    """Serves the HTTP routes of the peer port. The routes of etcd's own peer protocol return 404."""
+    """Answers HTTP requests on the peer port, such as `/version` and `/members`.
+
+    etcd's Raft-over-HTTP endpoints are not implemented and return 404.
+    """
 
     def __init__(self, member: Member, admission: Admission | None) -> None:
         self._member: Final = member

@@ -36,7 +36,7 @@ from etcdcore.web.status import MemberStatus
 _log = get_logger()
 
 STOP_GRACE_S: Final = 7.0
-"""The time that calls in progress get to finish at shutdown. As in etcd, it is the default request timeout."""
+"""How long the server waits at shutdown for calls in progress. The value is etcd's default request timeout."""
 
 
 @final
@@ -79,10 +79,9 @@ class EtcdServer:
             timing_out.cancel()
 
     async def _time_out_stranded_calls(self) -> None:
-        """During shutdown, fails the calls that wait for a quorum as soon as this member has lost the quorum.
+        """Runs during shutdown. Whenever this member has no quorum, fails the pending calls with a timeout error.
 
-        That happens when all members are stopped at once. The calls would otherwise delay the shutdown until they time
-        out.
+        Without this, stopping all members at once would be slow, because each would wait for calls that cannot finish.
         """
         member = self.member
         while True:
@@ -127,9 +126,10 @@ class ServerRunner:
     def __init__(
         self, config: ServerConfig, startup_fields: Mapping[str, object] | None = None, defrag_threshold_bytes: int = 0
     ) -> None:
-        """`startup_fields` are the fields of the log event "starting an etcd server".
+        """Stores the settings. Nothing starts until `serve` is called.
 
-        `defrag_threshold_bytes` is etcd's threshold for defragmenting at startup. etcdcore only logs the value.
+        `startup_fields` is logged with the event "starting an etcd server". `defrag_threshold_bytes` is only logged,
+        because etcdcore, unlike etcd, never defragments at startup.
         """
         self.config: Final = config
         self._startup_fields: Final = startup_fields

@@ -1,7 +1,7 @@
 """Builds the log event "starting an etcd server", which lists the settings under etcd's field names.
 
-The field `go-version` holds the Python version, and `git-sha` only names etcdcore. Source: etcd server/embed/etcd.go,
-print.
+Unlike in etcd, the field `go-version` holds the Python version, and `git-sha` holds a fixed text instead of a
+commit hash. Source: the function `print` in etcd's server/embed/etcd.go.
 """
 
 from collections.abc import Mapping
@@ -93,7 +93,7 @@ def startup_fields(
 
 
 class _FlagValues:
-    """Returns flag values for the log, with the default for a flag that was not set."""
+    """The values of the command-line flags, for logging. A flag that was not set has its default value."""
 
     def __init__(self, values: Mapping[str, Value]) -> None:
         self._values: Final = values

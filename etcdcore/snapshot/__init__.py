@@ -1,7 +1,13 @@
-"""Snapshots between members: turns the store into a byte stream, and such a stream into a new storage engine.
+"""Transfers Raft snapshots: the leader encodes its store as a byte stream, and the receiver builds a store from it.
 
-Start with `ports`, the interface for the transport. `state_copy` writes the stream, `pace` limits its rate, `blocks` is
-its format, and `reception` builds the new engine. May import storage, apply, mvcc, raft and the layers below them.
+- `ports`: the interface that the peer transport uses (start reading here)
+- `state_view`: a point-in-time view of the store
+- `state_copy`: the snapshot file on the leader
+- `pace`: the rate at which that file is written
+- `blocks`: the format of the stream
+- `reception`: the receiving side
+
+The package may import `storage`, `apply`, `mvcc`, `raft` and the layers below them.
 
 Invariants:
 1. A stream holds the state at exactly one log index.

@@ -20,9 +20,9 @@ from etcdcore.mvcc.engine import TABLE_NAMES
 Pairs = list[tuple[bytes, bytes]]
 
 BLOCK_BYTES_MAX: Final = 1 << 28
-"""A block that claims to be longer is treated as corrupt.
+"""The largest block length that the reader accepts. A larger length means that the snapshot stream is corrupt.
 
-No valid block comes close, because a stored record is never larger than a log entry.
+Valid blocks are much smaller, because a stored key-value pair is never larger than a Raft log entry.
 """
 _HEAD: Final = Struct("<II")
 _LENGTHS: Final = Struct("<II")

@@ -1,24 +1,24 @@
 """Sets the rate at which a leader writes its state to a snapshot file.
 
-Writing slowly hardly affects the leader's clients. But the receiver also needs every log entry appended meanwhile, and
-the leader keeps only a bounded log. So the snapshot is written at a base rate, and faster when the log grows.
+A low rate keeps the leader responsive to clients. But the snapshot must be finished before the leader discards the log
+entries that follow it, because the receiver needs them. The rate therefore rises when the log grows quickly.
 
-Invariant: by the time the log has grown by `growth_bytes_max`, the whole snapshot is due, however little time has
-passed.
+Invariant: once the log has grown by `growth_bytes_max`, the rest of the snapshot is written without throttling.
 """
 
 from collections.abc import Callable
 from typing import Final, final
 
 COPY_S: Final = 10.0
-"""The target time for writing a snapshot while clients write nothing.
+"""How long writing a snapshot should take while the Raft log is not growing.
 
-The resulting rate is clamped between BYTES_PER_S_MIN and BYTES_PER_S_MAX.
+The write rate is the snapshot's size divided by this time, but stays between BYTES_PER_S_MIN and BYTES_PER_S_MAX.
 """
 BYTES_PER_S_MIN: Final = 4 << 20
-"""The lowest rate at which a snapshot is written.
+"""The lower bound of the target rate for writing a snapshot.
 
-At twice this rate, the clients' p99 latency doubles (`integration.bench.absence`, on two cores).
+The bound is low because writing slows down clients: 8 MiB/s doubled their p99 latency on two cores, as measured by
+`integration.bench.absence`.
 """
 BYTES_PER_S_MAX: Final = 64 << 20
 

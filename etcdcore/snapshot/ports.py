@@ -1,10 +1,11 @@
 """The interface through which the transport reads a snapshot on the leader and writes it on the receiving member.
 
-    leader:   Raft's message -> open_source -> send `source.message` and the bytes -> report the outcome to Raft
-    receiver: `source.message` -> open_sink -> bytes from `sink.offset` on -> finish -> pass the message to Raft
+On the leader, the transport calls `open_source`, sends the source's message and bytes, and reports the outcome to Raft.
+On the receiver, it calls `open_sink` with that message, writes the bytes from the sink's `offset` on, calls `finish`,
+and passes the message to Raft.
 
-All calls run on the member's event loop. A broken connection only costs time. Both members keep their data for a while,
-Raft retries, and the transfer resumes where it stopped.
+If the connection breaks, both members keep the snapshot data for a while. When Raft retries, the transfer resumes where
+it stopped. All calls run on the member's event loop.
 """
 
 from abc import ABC, abstractmethod

@@ -45,9 +45,10 @@ class Reception:
         reserve_bytes: int,
         previous: "Reception | None" = None,
     ) -> None:
-        """`previous` is an earlier snapshot that this member was receiving, if any.
+        """Prepares to receive `snapshot`.
 
-        It is abandoned before this snapshot's first write, because only one new storage engine can be built at a time.
+        If this member was already receiving another snapshot, pass that one as `previous`. It is abandoned before the
+        first write, because only one new storage engine can be built at a time.
         """
         self.snapshot: Final = snapshot
         self.offset = 0
@@ -64,7 +65,7 @@ class Reception:
 
     @property
     def is_usable(self) -> bool:
-        """Whether receiving the snapshot has gone without an error so far."""
+        """True unless receiving the snapshot has failed."""
         return not self._failure
 
     async def write(self, data: bytes) -> None:

@@ -1,17 +1,12 @@
-"""Copies the store into a snapshot file, which several receiving members read at their own speed.
+"""Copies a point-in-time view of the store into a snapshot file, from which the snapshot is sent to other members.
 
-    a read-only view of the store -> records, read on the event loop -> blocks -> written to the file by a thread
-
-The records are not read in a thread. LMDB's binding releases the GIL for each record, so a thread would have to regain
-the GIL from a busy event loop each time.
-
-The file decouples the store from the receivers. A broken transfer can resume, and a slow receiver does not keep the
-view open. An open view would make the store's own file grow with every write.
+Sending from a file lets a broken transfer resume, and lets the view close without waiting for slow receivers. That
+matters because the database file grows with every write while a view is open.
 
 Invariants:
 1. The view is closed as soon as the snapshot file is complete or has failed.
 2. The snapshot file is closed only when no thread uses it.
-3. The copy fails rather than use the last `reserve_bytes` of the disk, which the log may need.
+3. Copying fails if the free disk space falls below `reserve_bytes`, which is kept for the Raft log.
 """
 
 import asyncio
@@ -30,17 +25,17 @@ from etcdcore.storage.file_ops import FileOps
 PAGE_RECORDS: Final = 128
 PAGE_BYTES_MAX: Final = 256 * 1024
 SLICE_S_MAX: Final = 0.01
-"""After copying records for this long, the snapshot task yields to the event loop, even if it is behind schedule.
+"""The longest time for which the snapshot task copies records before it yields to the event loop.
 
-This limit is separate from the time budget that other long tasks share (`etcdcore.slicing`). If the snapshot had to
-queue behind clients' requests, the log could outgrow its limit before the snapshot is complete.
+The task does not share the time budget of long client requests (`etcdcore.slicing`). Waiting behind those requests
+could delay the snapshot until the Raft log has outgrown its limit.
 """
 PAUSE_S: Final = 0.004
 """The pause between two steps of copying records, while the snapshot is on schedule."""
 WRITE_BYTES_MIN: Final = 256 * 1024
-"""The smallest write to the snapshot file.
+"""Copied records are buffered until there are this many bytes, and are then written to the snapshot file together.
 
-Writing and sending each small batch of records separately would cost both members more than copying the records.
+With smaller writes, writing and sending would cost more than copying the records.
 """
 WRITE_BYTES_BEHIND: Final = 4 << 20
 """The smallest write to the snapshot file while the copy is behind schedule.
@@ -114,7 +109,7 @@ class StateCopy:
         return not self._failure
 
     async def make(self) -> None:
-        """Writes the snapshot file. An error is not raised by this call; `read` raises it to the readers."""
+        """Writes the snapshot file. Storage errors are not raised here; `read` reports them as SnapshotBroken."""
         loop = asyncio.get_running_loop()
         is_behind = False
         try:
@@ -123,6 +118,8 @@ class StateCopy:
                 if self._failure:
                     return
                 due_bytes = self.pace.due_bytes()
+                # Records are read on the event loop. LMDB's binding releases the GIL for each record, so a thread
+                # would have to regain the GIL from a busy event loop each time.
                 self._copy_slice(due_bytes)
                 is_behind = self._copied_bytes < due_bytes
                 write_bytes = WRITE_BYTES_BEHIND if is_behind else WRITE_BYTES_MIN

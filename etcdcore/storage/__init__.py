@@ -1,7 +1,12 @@
-"""The files of a member: data directory, write-ahead log (WAL), snapshot markers, and the engines under the store.
+"""The files of a member: its data directory, its write-ahead log (WAL) and the database of its key-value store.
 
-docs/storage.md explains the design. Start with `datadir`, then `wal` and `wal_writer` for the log, and `lmdb_engine`
-for the store. The package does blocking I/O. It may import `mvcc`, `raft`, `statistics`, `errors` and `types`.
+docs/storage.md explains the design. The main modules are:
+- `datadir`: the data directory and its lock (start reading here)
+- `wal`, `wal_writer`: the WAL
+- `snapshots`: the files with the metadata of Raft snapshots
+- `lmdb_engine`: the database
+
+The package does blocking I/O. It may import `mvcc`, `raft`, `statistics`, `errors` and `types`.
 
 Invariants:
 1. Data is reported as durable only after its sync has returned. A failed sync is never retried.

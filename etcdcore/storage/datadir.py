@@ -21,9 +21,9 @@ from etcdcore.storage.space import SpacePlan
 
 FORMAT: Final = b"etcdcore data directory, format 1\n"
 RESTORING_NAME: Final = "restoring"
-"""The subdirectory of the data directory in which a snapshot restore builds the new `member` directory.
+"""The name of the temporary subdirectory in which a snapshot restore builds the new `member` directory.
 
-If a restore was interrupted, the server finds this subdirectory and refuses to start. Otherwise the server would start
+If the subdirectory exists at startup, a restore was interrupted. The server then refuses to start, rather than start
 with an empty store.
 """
 _LOCK_NAME: Final = "lock"

@@ -1,6 +1,11 @@
-"""Serves gRPC calls and plain HTTP requests over the HTTP/2 state machine of `etcdcore.http2`.
+"""Serves gRPC calls and plain HTTP requests over HTTP/2.
 
-Start with `protocol`, which owns one socket. It creates a `calls.H2Call` for each gRPC stream and an
-`exchange.H2Exchange` for each other request. `grpc_messages`, `request_plan` and `keepalive` do no I/O. Imports
-`etcdcore.http2` and the interfaces of `etcdcore.rpc`.
+- `protocol`: one server connection (start reading here)
+- `calls`: one gRPC call
+- `exchange`: one non-gRPC request
+- `grpc_messages`: gRPC's wire format
+- `request_plan`: the routing of a request by its headers
+- `keepalive`: the limit on how often a client may ping
+
+The last three modules do no I/O. The package imports `etcdcore.http2` and the interfaces of `etcdcore.rpc`.
 """

@@ -54,7 +54,10 @@ class CallHost(ConnectionListener):
 
     @abstractmethod
     def is_buffer_full(self) -> bool:
-        """Returns whether the connection buffers too many request bytes. If so, a partly received request must fail."""
+        """Returns whether the connection's buffered request bytes exceed their limit.
+
+        If so, the caller must fail its partly received request.
+        """
 
     @abstractmethod
     def unsent_bytes(self) -> int:
@@ -121,10 +124,10 @@ class H2Call(Call):
         self._buffered_bytes = 0
         """The request bytes that are buffered in `_reader` and `_message`."""
         self._unconsumed_bytes = 0
-        """The number of request bytes that arrived while the client was not reading this call's responses.
+        """The number of received request bytes for which the server has not sent a WINDOW_UPDATE yet.
 
-        The WINDOW_UPDATE for these bytes is withheld until the client reads again. A client that does not read
-        therefore cannot send requests without limit.
+        The server withholds the update while the client does not read this call's responses. That stops such a client
+        from sending requests without limit.
         """
         self._timer: asyncio.TimerHandle | None = None
         self._started_s = 0.0

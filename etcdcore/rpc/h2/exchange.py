@@ -19,10 +19,10 @@ _log = get_logger()
 
 DRAIN_S_MAX: Final = 0.5
 DRAIN_BYTES_MAX: Final = 256 * 1024
-"""How much of a request body the server reads and discards if the handler has responded without reading it all.
+"""The most request body bytes that the server reads and discards after it has already responded.
 
-This lets the client finish its upload. A client that exceeds this size, or the time DRAIN_S_MAX, gets RST_STREAM with
-NO_ERROR, which curl reports as a failure.
+Reading the rest lets the client finish its upload. After this many bytes, or after DRAIN_S_MAX seconds, the server
+resets the stream with NO_ERROR, which curl reports as a failure.
 """
 
 _FAILED: Final = HttpResponse(500, {"content-type": "text/plain"}, b"internal error\n")
@@ -103,7 +103,10 @@ class H2Exchange(PlainExchange):
         )
 
     async def serve(self, handler: HttpHandler) -> None:
-        """Runs the handler and sends its response. Cancelled if the client disconnects or the server stops."""
+        """Passes the request to `handler` and sends the response.
+
+        The task that runs this method is cancelled if the client disconnects or the server stops.
+        """
         output, stream = self._protocol.connection.output, self._stream
         try:
             await self._send(await handler.handle(self.request()))

@@ -11,9 +11,9 @@ TOO_MANY_PINGS: Final = "too_many_pings"
 
 @final
 class PingPolicy:
-    """Counts the pings that a client sends too soon after the previous ping.
+    """Decides whether a client pings too often, by counting the pings that follow the previous ping too soon.
 
-    Sending the client a response resets the count, because clients also ping after responses to measure latency.
+    The first ping after a response resets the count. Such pings are legitimate: clients use them to measure latency.
     """
 
     __slots__ = ("_interval_min_ms", "_last_ping_ms", "_strike_count", "has_responded")

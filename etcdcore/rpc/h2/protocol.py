@@ -41,9 +41,9 @@ OUTPUT_BACKLOG_BYTES_HIGH: Final = 8 << 20
 """When a connection has more bytes of unsent responses than this, its new unary calls wait (invariant 1)."""
 
 OUTPUT_BACKLOG_BYTES_LOW: Final = 64 * 1024
-"""The stricter limit on a connection's unsent response bytes, used while the server is short of response memory.
+"""Replaces OUTPUT_BACKLOG_BYTES_HIGH while the server is short of memory for responses.
 
-A connection above the limit starts no new unary calls. The normal limit is OUTPUT_BACKLOG_BYTES_HIGH.
+A connection with more bytes of unsent responses than this then starts no new unary calls.
 """
 
 INPUT_STEP_BYTES: Final = 4096
@@ -64,7 +64,7 @@ FLUSH_ROUNDS_MAX: Final = 4
 """The number of consecutive socket writes after which a connection yields to the event loop."""
 
 UNFINISHED_MS_MAX: Final = 20_000
-"""The time limit for receiving the preface, a frame or a header block, counted from its first byte."""
+"""The time that a client has to finish sending the HTTP/2 preface, a frame or a header block that it has begun."""
 
 PING_ACK_DELAY_S: Final = 0.01
 """The longest time for which the server delays a PING acknowledgement, so as to send it together with a response.
@@ -276,8 +276,8 @@ class H2Protocol(CallHost):
     def flush(self) -> None:
         """Writes the queued output to the socket, until the socket's buffer is full.
 
-        Then closes the connection if it has failed or finished. Otherwise starts the calls that were waiting for the
-        unsent responses to shrink.
+        Also closes a connection that has failed or finished. On a connection that stays open, starts the calls that
+        were postponed because too many responses were unsent.
         """
         self._is_flush_due = False
         transport = self._transport

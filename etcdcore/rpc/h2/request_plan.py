@@ -1,4 +1,7 @@
-"""Derives the gRPC method, deadline and encoding from a request's headers. `RequestHead.plan` caches the result."""
+"""Derives the gRPC method, deadline and encoding from a request's headers.
+
+The connection caches the result with the parsed headers, in `RequestHead.plan`.
+"""
 
 from typing import Final, final
 
@@ -87,5 +90,8 @@ def plan_request(table: MethodTable, head: RequestHead) -> RequestPlan:
 
 
 def _is_grpc_type(content_type: str) -> bool:
-    """Returns whether the `application/grpc` prefix is followed by nothing, by `+subtype` or by `;parameters`."""
+    """Returns whether a content type that starts with `application/grpc` really denotes gRPC.
+
+    `application/grpc+proto` and `application/grpc;x=y` do, but `application/grpc-web` does not.
+    """
     return len(content_type) == len(GRPC_TYPE) or content_type[len(GRPC_TYPE)] in "+;"
