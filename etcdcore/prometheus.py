@@ -2,10 +2,10 @@
 
 The servers count in plain integers. A scrape builds a `Family` for each metric and passes them to `render`.
 
-The `prometheus-client` library cannot write these pages. It appends `_total` to the name of every counter, but
-ZooKeeper and etcd have counters without that suffix, such as `commit_count` and `etcd_server_health_success`. With it,
-these would be renamed or lose their type, and dashboards depend on both. It also takes about four times as long to
-write etcd's page, and the event loop waits meanwhile.
+The `prometheus-client` library is not used, for two reasons:
+- It appends `_total` to every counter's name. ZooKeeper and etcd have counters without that suffix, such as
+  `commit_count` and `etcd_server_health_success`, and dashboards depend on their names and types.
+- It takes about four times as long to write etcd's page, which blocks the event loop.
 """
 
 from collections.abc import Iterable
@@ -20,7 +20,7 @@ Labels = dict[str, str]
 Value = int | float
 
 _EXPONENT_FROM: Final = 1_000_000.0
-"""Go prints a float of this size or more with an exponent."""
+"""The smallest histogram bucket bound that is printed with an exponent (`1e+06`), as in Go."""
 
 
 @final

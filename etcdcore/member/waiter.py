@@ -10,7 +10,7 @@ from etcdcore.member.proposals import Proposal
 
 @final
 class Waiter(Proposal):
-    """A callback for a command's outcome that resolves a future, for callers off the hot path."""
+    """Lets a coroutine await the outcome of a submitted command. It creates a future, so the hot path avoids it."""
 
     __slots__ = ("future",)
 

@@ -1,16 +1,19 @@
-"""Removes the records that a compaction made unreachable, in bounded steps and in the order they were superseded.
+"""Removes the records that a compaction made unreachable, in steps of bounded size.
 
-The work is proportional to the number of removed records, and only tombstones are read. Records that are adjacent in
-this order are mostly adjacent in the engine too, so each page is written once instead of once for each record. Source:
-etcd key_index.compact, docs/etcd-api.md#compaction.
+A record is superseded when its key is overwritten or deleted. Example: "a" is put at revisions 2, 5 and 8, and the
+store is compacted at 6. Record 2 was superseded at 5, so it is removed. Record 5 was superseded only at 8, so it stays.
 
-Example: "a" is put at revisions 2, 5 and 8, and the store is compacted at 6. Record 2 was superseded at 5, so it is
-removed. Record 5 was superseded at 8, which is after 6, so it stays, like everything superseded later.
+Records are removed in the order in which they were superseded. The work is proportional to their number, and only
+tombstones are read. Neighbours in this order mostly share a page of the storage engine, which is then written only
+once.
 
-Invariants:
-1. Each key keeps its newest record at or before the revision, unless that is a tombstone before the revision.
+Invariants, for a compaction at revision N:
+1. Each key keeps its newest record at or before N, unless that record is a tombstone before N.
 2. A compaction that is interrupted and restarted, also by a crash, ends in the same state.
-3. A removed tombstone that was superseded after the revision stays in the key's history, where it has no effect.
+3. If a key was deleted before N and recreated after N, its tombstone is removed from the engine. The in-memory index
+   still lists that tombstone, which is harmless.
+
+Source: etcd key_index.compact, docs/etcd-api.md#compaction.
 """
 
 from typing import Final, final
@@ -80,10 +83,10 @@ class CompactionRun:
         """
 
     def follow(self, compacted_before: int, replaced: "CompactionRun | None") -> None:
-        """Records which compactions still need their hash (etcd's HashKV) computed, including this compaction.
+        """Adds this compaction to `unhashed`, the compactions whose HashKV has yet to be computed.
 
-        `compacted_before` is the revision of the previous compaction. If that compaction is unfinished, it is passed as
-        `replaced`, and this compaction inherits its list of missing hashes.
+        `compacted_before` is the revision of the previous compaction. `replaced` is that compaction if it is
+        unfinished, and its `unhashed` items are then copied too.
         """
         if replaced is not None:
             self.revisions[:0] = replaced.revisions[1 - HASHES_KEPT_MAX :]
@@ -93,7 +96,10 @@ class CompactionRun:
         self.unhashed[self.revision] = compacted_before
 
     def step(self, budget: int) -> bool:
-        """Removes at most `budget` records, plus their tombstones. Returns True when the compaction is complete."""
+        """Removes the next `budget` obsolete records. Returns True when the compaction is complete.
+
+        If a removed record is followed by an obsolete tombstone, the tombstone is removed too, at no cost to `budget`.
+        """
         if self.done:
             return True
         left = budget - self._remove_kept_tombstones(budget)

@@ -40,7 +40,7 @@ TABLE_NAMES: Final = (
 """etcd's bucket names, indexed by the table numbers above. The hash of a table includes its name."""
 
 SCAN_BYTES_MAX: Final = 1 << 20
-"""The bytes that one step of a full table scan reads. The key-value pair that crosses the limit is still included."""
+"""The size limit of one batch when a whole table is read in batches. A batch's last key-value pair may exceed it."""
 
 
 class EngineView(ABC):
@@ -115,7 +115,7 @@ class Engine(ABC):
 
     @abstractmethod
     def commit(self) -> None:
-        """Commits the pending writes without syncing. Raises EngineCommitFailed if the writes are lost."""
+        """Commits the pending writes without syncing. If that fails, discards them and raises EngineCommitFailed."""
 
     @abstractmethod
     def rollback(self) -> None:
@@ -159,8 +159,8 @@ class Engine(ABC):
     def open_incoming(self) -> IncomingEngine:
         """Creates an empty engine that the caller fills from a leader's snapshot, to replace this engine later.
 
-        This method may run in another thread. If an earlier call created such an engine, the caller must close that
-        engine first. Its data is discarded, even if it holds a complete snapshot.
+        Any snapshot received earlier is discarded, even a complete one. The caller must first close the engine that
+        holds that earlier snapshot. This method may run in another thread.
         """
 
     @abstractmethod

@@ -64,9 +64,8 @@ class CompactionHashes:
 class HashRun:
     """A HashKV computation in progress. The caller calls `step` until `done`, and may do other work in between.
 
-    `compacted_before` is given only when hashing for a compaction that has just been requested, and is the revision of
-    the previous compaction. The hash then covers records that the new compaction will remove, so the hash must finish
-    first.
+    To compute the hash that belongs to a new compaction, pass the previous compaction's revision as `compacted_before`.
+    The new compaction must not remove any records until this hash is done.
     """
 
     __slots__ = (
@@ -102,7 +101,7 @@ class HashRun:
     def step(self, budget: int) -> CoreError | None:
         """Hashes up to `budget` more records, fewer if they are large, and sets `done` at the end.
 
-        Returns RevisionCompacted if a compaction has passed the hashed revision meanwhile.
+        Returns RevisionCompacted if the revision being hashed has been compacted meanwhile.
         """
         store = self._store
         if self._compacted_before is None and store.compacted_revision != self.compacted_revision:
@@ -138,12 +137,12 @@ class HashRun:
         return position >= 0 and entry.item(position)[0] == self.revision
 
     def _stays(self, data: bytes, main: int, sub: int) -> bool:
-        """Returns True if a record at or below the compacted revision is included in the hash. Follows etcd's rule.
+        """Returns whether HashKV includes a record that is at or below the compacted revision.
 
-        Such a record is included only if its key still has this value at the revision being hashed. As a special case,
-        if the store is empty at that revision, the key's value at the compacted revision is included instead.
+        As in etcd, the record is included if it is its key's current value at the revision being hashed.
         """
         entry = self._store.index.get(key_of_record(data))
+        # If the store is empty at the hashed revision, etcd includes the key's value at the compacted revision instead.
         at = self.revision if self._has_live_keys else self.compacted_revision
         return entry is not None and entry.find(at) == (main, sub)
 

@@ -11,9 +11,9 @@ Example with revisions as (main, sub): a key is put at (2,0) and (5,0), deleted 
 
     history item: main u64 BE | '_', or 't' for a tombstone | sub u64 BE
 
-The item of a put equals the record's key in the storage engine, so it needs no extra encoding. The history is a
-bytearray, which is cheap to extend at the end and to shorten at the front. The garbage collector does not traverse a
-bytearray. It does traverse an `array.array`, which would cause long pauses.
+For a put, these are the same bytes under which the storage engine holds the record, so they are encoded only once. The
+history is a bytearray, which is cheap to extend at the end and to shorten at the front. An `array.array` would cause
+long pauses, because the garbage collector traverses it.
 
 Unlike etcd's key_index, an entry has no generations. Tombstones in the history separate a key's lifetimes. The create
 revision and version that the key had in the past are read from the stored record.

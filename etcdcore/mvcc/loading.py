@@ -24,9 +24,9 @@ def load_index(
     deleted: dict[bytes, KeyIndex],
     superseded: Superseded,
 ) -> int:
-    """Reads all records from the storage engine and fills the other four arguments, which must be empty.
+    """Builds the in-memory key index from all records in the storage engine. Returns the newest main revision, or 0.
 
-    Returns the newest main revision, or 0.
+    `index`, `sorted_keys`, `deleted` and `superseded` must be empty, and are filled in place.
     """
     main = 0
     start = b""

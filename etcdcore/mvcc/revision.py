@@ -26,9 +26,9 @@ def record_key(main: int, sub: int) -> bytes:
 
 
 def record_key_in(main_bytes: bytes, sub: int) -> bytes:
-    """Encodes a revision as a key of the storage engine. `main_bytes` is the main revision as 8 big-endian bytes.
+    """Encodes a revision as a key of the storage engine.
 
-    The caller encodes the main revision once for all changes of a transaction.
+    `main_bytes` is the main revision as 8 big-endian bytes, so that a transaction has to encode it only once.
     """
     return main_bytes + (_SUBS[sub] if sub < _SUBS_PREPARED else b"_" + sub.to_bytes(8, "big"))
 

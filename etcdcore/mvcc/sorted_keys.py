@@ -17,13 +17,13 @@ CHUNK_KEYS_MAX: Final = 2048
 """The most keys in one chunk of the sorted list. A larger chunk is split, which bounds the cost of an insertion."""
 
 _REBUILD_FRACTION: Final = 8
-"""If the newly added keys exceed 1/8 of the sorted keys, sorting all keys again is cheaper than inserting them."""
+"""The threshold for a full sort. With more than one new key per 8 sorted keys, sorting is cheaper than inserting."""
 
 DROPPED_KEYS_MAX: Final = 1024
-"""Removed keys are collected and deleted from the sorted list in batches of this size, about a millisecond each."""
+"""The number of removed keys that are deleted from the sorted list in one batch. A batch takes about a millisecond."""
 
 PENDING_KEYS_HIGH: Final = 8192
-"""If more keys than this were added and not sorted yet, `sort_some_pending` sorts them over several calls."""
+"""The most unsorted keys that a range read can sort quickly. `sort_some_pending` reduces a backlog to this size."""
 
 
 @final

@@ -1,14 +1,14 @@
 """The MVCC store: key-value pairs at revisions, kept in an engine, with an in-memory index of every key.
 
 Values are only in the engine. A write appends one record for each changed key and reads nothing. The caller makes all
-`put` and `delete` calls of one request and then calls `end_revision`, so that they share one main revision. Their
-events are appended to the caller's list in sub-revision order.
+`put` and `delete` calls of one request and then calls `end_revision`, so that they share one main revision. Each call
+can append its watch event to a list that the caller passes in, so the events are in sub-revision order.
 
 Invariants:
 1. `current_revision` never decreases, not even after a restart or compaction. A new store is at revision 1.
 2. Each request that changes a key takes exactly one main revision. Its changes get sub revisions 0, 1, ... in order.
-3. The index agrees with the engine's KEY table, including the open batch. The only exception is that a history may
-   still list a removed tombstone from before the compacted revision.
+3. The index agrees with the engine's KEY table, including uncommitted writes. The only exception is that the index
+   may still list a removed tombstone from before the compacted revision.
 4. `deleted` holds exactly the keys that are in the index but do not exist at the current revision.
 
 Source: etcd server/storage/mvcc/kvstore.go, kvstore_txn.go.
@@ -260,8 +260,9 @@ class Store:
     ) -> tuple[list[bytes], int]:
         """Reads `keys` at a revision. Returns their serialized KeyValues, and how many of the keys existed then.
 
-        Every key must be in the index, like those from `keys_between`. At most `limit` KeyValues are returned, where 0
-        means all and -1 means none. If `bytes_max` is exceeded before the last key, the read stops and the count is -1.
+        - `keys` must all be in the key index, like those from `keys_between`.
+        - `limit` is the most KeyValues to return: 0 for all, -1 for only the count.
+        - `bytes_max` limits their total size. If it stops the read early, the returned count is -1.
         """
         index = self.index
         records: list[bytes] = []

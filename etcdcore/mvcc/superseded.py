@@ -9,8 +9,8 @@ Example: "a" is put at revisions 2 and 5 and deleted at 7, and "b" is put at 3 a
 
 Invariants:
 1. The queue, `keys[taken_count:]`, lists a key once for each of the key's records other than the current one.
-2. `kept_tombstones` is sorted. A compaction at N leaves the tombstones of revision N there, for the next compaction to
-   remove.
+2. A compaction at N does not remove the tombstones written at N. It adds them to the sorted list `kept_tombstones`, and
+   the next compaction removes them.
 """
 
 from typing import Final, final

@@ -18,9 +18,9 @@ from etcdcore.mvcc.watch_stream import Watcher
 from etcdcore.types import KeyEvent
 
 FRESH_MAX: Final = 32
-"""The number of newly watched intervals that may be searched linearly before they are added to the interval tree.
+"""The most newly watched key ranges that are kept in a plain list before the interval tree is rebuilt to hold them.
 
-Adding them rebuilds the tree. So for a large tree the limit is higher: the tree's size divided by FRESH_PARTS.
+A large tree is slow to rebuild, so its limit is higher: the tree's size divided by FRESH_PARTS.
 """
 FRESH_PARTS: Final = 32
 
@@ -136,7 +136,7 @@ class WatchGroups:
     def _find_end_max(self, low: int, high: int) -> bytes | None:
         """Returns the greatest interval end in `_sorted[low:high]`, a nonempty subtree of the interval tree.
 
-        The same value is stored in `_end_max` for each node of the subtree. None means no upper bound.
+        None means no upper bound. Also fills in `_end_max` for every node of the subtree.
         """
         middle = (low + high) >> 1
         end_max = self._sorted[middle].end

@@ -1,4 +1,4 @@
-"""The interface through which `WatchHub`, which delivers events, notifies the code that sends them to a client."""
+"""The interface between a watch stream and the connection that sends the stream's responses to the client."""
 
 from abc import ABC, abstractmethod
 

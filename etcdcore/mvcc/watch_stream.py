@@ -147,9 +147,10 @@ class WatchStream:
         self.unsynced: Final[dict[Watcher, None]] = {}
         self.next_id = 0
         self.next_revision_max = 0
-        """An upper bound on the `next_revision` of the stream's synced watchers.
+        """An upper bound on the revisions that the stream's synced watchers expect next.
 
-        A progress request uses the bound to check quickly that no watcher starts at a future revision.
+        A progress request is ignored if a watcher starts at a future revision. This bound usually rules that out
+        without visiting every watcher.
         """
         self.is_next_revision_max_stale = False
         """True if `next_revision_max` may be too high, because the watcher with that revision may have been removed."""
@@ -162,9 +163,9 @@ class WatchStream:
 
     @property
     def has_capacity(self) -> bool:
-        """True if a large response can be sent now, because neither the queue nor the connection is full.
+        """True if neither the stream's response queue nor its connection is full.
 
-        While this is False, no past events are sent to the stream's unsynced watchers either.
+        Large responses, and past events for unsynced watchers, are sent only while this is True.
         """
         return not self.is_full and self._outlet.has_capacity()
 

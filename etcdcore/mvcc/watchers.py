@@ -9,8 +9,8 @@ Invariants:
 1. All events that a watcher wants from one revision are in one response.
 2. A watcher receives each revision at most once, and in ascending order.
 3. A watcher whose next revision is compacted is canceled with the compacted revision. It never skips events.
-4. A watcher is canceled if the previous values of one revision exceed `prev_kv_bytes_max`, since invariant 1 forbids
-   splitting the response.
+4. A watcher with the prev_kv option is canceled if one revision's events would carry more than `prev_kv_bytes_max`
+   bytes of previous values. Invariant 1 forbids splitting that response.
 
 Source: etcd server/storage/mvcc/watchable_store.go, docs/etcd-api.md#watches.
 """
@@ -37,13 +37,13 @@ from etcdcore.types import KeyEvent
 WATCHERS_PER_ROUND_MAX: Final = 512
 REVISIONS_PER_ROUND_MAX: Final = 1000
 BYTES_PER_ROUND_MAX: Final = 8 << 20
-"""The most bytes of past events that one call of `WatchHub.catch_up` reads and sends to unsynced watchers.
+"""The limit on the bytes of watch events that are sent in one go. Watchers beyond the limit get their events later.
 
-The events of one revision are never split, so they may exceed the limit. The constant also limits the total size of the
-large watch responses that one new revision causes. Beyond that limit, watchers get their events later.
+The limit applies to each call of `WatchHub.catch_up`, and to the large responses that each new revision causes. One
+revision's events are never split, so they may exceed it.
 """
 EVENTS_PER_ROUND_MAX: Final = 20_000
-"""One call of `WatchHub.catch_up` ends after this many comparisons of a past event with a watcher's key range."""
+"""The limit on the work of one `WatchHub.catch_up` call, counted as past events read times watchers served."""
 LARGE_RESPONSE_BYTES: Final = 64 * 1024
 PREV_KV_BYTES_MAX: Final = 64 << 20
 
@@ -331,10 +331,10 @@ class WatchHub:
         return chosen
 
     def _catch_up_watcher(self, watcher: Watcher, revisions: list[list[KeyEvent]], following: int) -> int:
-        """Sends past events to a watcher that is behind, and returns their size in bytes.
+        """Sends past events to an unsynced watcher in one response, and returns their size in bytes.
 
-        `revisions` holds one list of events for each revision, and `following` is the revision after the last list. No
-        further revision is added once the response has BYTES_PER_ROUND_MAX bytes.
+        `revisions` holds the events, one list for each revision. `following` is the first revision that it does not
+        cover. The response ends early once it reaches BYTES_PER_ROUND_MAX bytes.
         """
         wanted: list[KeyEvent] = []
         size = 0
@@ -365,9 +365,9 @@ class WatchHub:
         return size
 
     def _requeue(self, watcher: Watcher, is_synced: bool) -> None:
-        """Moves a watcher that was just served, and its stream, to the back, so that `catch_up` serves others next.
+        """Moves a watcher to the end of the queue of unsynced watchers, or to the synced watchers if `is_synced`.
 
-        If `is_synced` is True, the watcher joins the synced watchers instead.
+        The watcher's stream also moves behind the other streams, so that `catch_up` serves those first.
         """
         self._remove_unsynced(watcher)
         if is_synced:
@@ -423,10 +423,9 @@ class WatchHub:
             watcher.sent_since_progress = False
 
     def restore(self, store: Store) -> None:
-        """Switches all watchers to a new `Store` object, such as the one built from a leader's snapshot.
+        """Switches all watchers to a new `Store`, after a snapshot was installed or a failed commit forced a reload.
 
-        The store is also replaced when it is reloaded after a failed commit. Watchers that were up to date become
-        unsynced, so that they read the revisions they missed from the new store's history.
+        Synced watchers become unsynced, so that they read any missed revisions from the new store's history.
         """
         delivered_revision = self._store.current_revision
         self._store = store

@@ -17,7 +17,7 @@ SCHEMAS: Final = REPOSITORY / "proto" / "etcd"
 _PB: Final = "etcdcore/pb"
 _LITERAL_BYTES: Final = 72
 _STUB_HEAD: Final = "# mypy: ignore-errors\n"
-"""The first line of each stub. protoc's stubs do not pass `mypy --strict`."""
+"""The first line of each generated `.pyi` file. It silences mypy, because protoc's output fails `mypy --strict`."""
 
 
 def generate(output: Path) -> None:

@@ -1,4 +1,4 @@
-"""This package's own protobuf descriptor pool, and the function that the generated modules call to register in it."""
+"""A private protobuf descriptor pool for etcd's messages. The generated modules add themselves with `define`."""
 
 from typing import Any, Final
 

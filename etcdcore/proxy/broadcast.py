@@ -51,7 +51,7 @@ class Receiver(ABC):
 
     @abstractmethod
     def deliver(self, body: bytes, revision: int, is_progress: bool) -> None:
-        """Sends the client an encoded WatchResponse, `body`, to which the watch ID must still be added.
+        """Adds this watcher's ID to the encoded WatchResponse `body`, and sends the response to the client.
 
         `revision` is the revision in the response's header.
         """
@@ -104,7 +104,7 @@ class Broadcast:
         self.name: Final = name
         self.next_revision = start_revision
         self.confirmed_revision = 0
-        """The cluster has sent the proxy all events of this watch up to and including this revision."""
+        """The revision up to which (inclusive) the proxy has received all events of this watch from the cluster."""
         self.receivers: Final[dict[Receiver, None]] = {}
         self.task: asyncio.Task[None] | None = None
         self._stream: Stream | None = None

@@ -1,4 +1,5 @@
 """A member's stored state: crash recovery, the state machine, log truncation and automatic compaction.
 
-Start with `applied_state`. May import the member's leaf modules, such as `ports` and `batches`, but not `driver`.
+Start with `applied_state`. The package may import the basic modules of `etcdcore.member`, such as `ports` and
+`batches`. It must not import `driver`.
 """

@@ -47,10 +47,9 @@ class Checkpoints:
 
     @property
     def credit_bytes(self) -> int:
-        """The bytes of commands that may be written to the log between two checks for a due checkpoint, or 0 for no
-        limit.
+        """The write limit that keeps the Raft log from filling a small disk, or 0 if the disk needs no limit.
 
-        Writes are throttled in this way only if the disk is so small that the log could fill it before being truncated.
+        This many bytes of commands may be written each time that the member polls `is_due`.
         """
         return self._log_bytes_max if self._log_bytes_max < self._config.checkpoint_bytes else 0
 
@@ -137,12 +136,9 @@ class Checkpoints:
             await asyncio.sleep(REWRITE_PAUSE_S)
 
     def _resume(self, done: asyncio.Future[bool]) -> None:
-        """Lets log entries be applied again after a defragmentation has ended.
-
-        If the defragmentation failed after its caller was cancelled, the error is ignored. That is safe, because the
-        old storage file is intact.
-        """
+        """Resumes applying log entries after a defragmentation has ended, successfully or not."""
         if not done.cancelled():
+            # If `rewrite` was cancelled, its error is dropped here. That is safe: the old storage file is intact.
             done.exception()
         self._syncing = None
         self._state.forget_size()
@@ -159,8 +155,8 @@ class Checkpoints:
     def truncate_memory(self, meta: SnapshotMeta, retained: LogIndex | None) -> None:
         """Drops old entries from the log in memory, after the store was synced up to `meta.index`.
 
-        The latest entries are kept for slow followers. So are all entries after `retained`, the index of a snapshot
-        that is being sent.
+        The latest entries are kept for slow followers. If a snapshot is being sent, `retained` is its index, and all
+        entries after that index are kept too.
         """
         log = self._parts.log
         conf_state = meta.conf_state
@@ -170,16 +166,14 @@ class Checkpoints:
         log.compact(LogIndex(index if retained is None else min(index, retained)))
 
     async def wait_idle(self) -> None:
-        """Waits until no thread uses the storage engine. Raises the error of a sync whose caller was cancelled.
-
-        That error must not be lost: the kernel reports a failed write only once, so the next sync would succeed
-        although data is missing.
-        """
+        """Waits until the storage engine's running sync or defragmentation ends. Raises the error of a failed sync."""
         work, is_rewrite = self._syncing, self._state.is_paused
         if work is not None:
             await asyncio.wait([work])
             self._syncing = None
             if not is_rewrite:  # A failed rewrite leaves the old file intact.
+                # The sync's caller may have been cancelled, but the error must not be lost. The kernel reports a failed
+                # write only once, so the next sync would succeed although data is missing.
                 work.result()
 
     def has_space(self) -> bool:
@@ -189,7 +183,7 @@ class Checkpoints:
     def _sync_engine(self, meta: SnapshotMeta) -> bool:
         """Syncs the storage engine and records the synced log position in a file. Runs in a thread.
 
-        Returns False if the disk had no space for a small metadata file. The next checkpoint writes that file again.
+        Returns False if a full disk prevented a write of metadata. The next checkpoint tries again.
         """
         started = perf_counter()
         try:

@@ -14,12 +14,12 @@ Invariant: no pause is shorter than the minimum.
 from typing import Final, final
 
 STEP_S: Final = 0.001
-"""A compaction step runs at least this long, if it has records left."""
+"""The shortest time limit that a compaction step is given. A step that finishes its records ends sooner."""
 SHARE_MIN: Final = 0.1
 """The smallest share of the loop's time that a compaction gets."""
 FULL_SHARE_AFTER_S: Final = 60.0
 BUSY_PART: Final = 0.25
-"""The event loop counts as busy if other work used the CPU for more than this share of a compaction's pause."""
+"""The CPU load above which the event loop counts as busy. The load is measured between two compaction steps."""
 
 
 @final
@@ -49,11 +49,9 @@ class CompactionPace:
         self._stepped_s = now_s
 
     def is_step_over(self, now_s: float) -> bool:
-        """Returns whether the current compaction step must end, to keep the compaction within its share of the time.
-
-        For example, with a share of one half, a step may last as long as the minimum pause that follows it.
-        """
+        """Returns whether the current compaction step has used up its time and must end."""
         stepped_s = now_s - self._stepped_s
+        # With a share of one half, for example, a step may last as long as the minimum pause that follows it.
         return stepped_s >= STEP_S and stepped_s * (1 - self._share) >= self._pause_s_min * self._share
 
     def step_ends(self, now_s: float, cpu_s: float) -> float:

@@ -28,7 +28,7 @@ from etcdcore.types import LogIndex, MemberId, Term
 
 
 def force_single_member(parts: OpenedParts, applied_index: LogIndex) -> None:
-    """Appends membership changes that remove all other members to the log, and marks the whole log as committed.
+    """Makes this member the only one: appends log entries that remove the others, and marks the whole log as committed.
 
     Writes nothing if this member is already the only member and a voter. Raises DataDirUnusable if the stored
     configuration does not include this member.

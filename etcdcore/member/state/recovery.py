@@ -3,11 +3,12 @@
 Invariants:
 1. The storage engine is never older than the newest recorded snapshot. An older engine would need log entries that are
    gone, so its directory is refused.
-2. After `check_applied`, the engine is never ahead of the log. An engine that is ahead shows that the log has lost
-   durable entries. A sole voter then starts a new log after the engine's index; any other member refuses to start.
+2. After `check_applied`, the engine is never ahead of the log.
 
-A sole voter may continue because every applied entry was committed, and no other member relies on this log. One voter
-of several may have acknowledged the lost entries to a leader.
+If the engine has applied entries that the log lacks, the log has lost durable entries. A cluster's only voter then
+starts a new log after the engine's applied index. That is safe, because every applied entry was committed and no other
+member relies on this log. Any other member refuses to start, because it may have acknowledged the lost entries to a
+leader.
 """
 
 from dataclasses import dataclass, field
@@ -46,7 +47,7 @@ class RecoveryReport:
     torn_tail: TornTail | None = None
     """An unfinished, hence unacknowledged, write that was truncated from the end of the log."""
     lost_entries: int = 0
-    """The number of applied entries that were missing from the log. If any were, a new log was started after them."""
+    """The number of applied entries that were missing from the log. If not 0, recovery started a new log."""
     engine_restored: bool = False
     """Whether the storage engine had unsynced commits and was rolled back to its last synced state."""
     was_always_alone: bool = False

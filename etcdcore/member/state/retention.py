@@ -14,9 +14,9 @@ SAMPLES_MAX: Final = 120
 This many samples take two kilobytes, and give ages to within 1/60 of the retention period.
 """
 _SLACK_PARTS: Final = 10
-"""The history is compacted only once it exceeds its limit on revisions by a tenth (1 / _SLACK_PARTS).
+"""The divisor that gives the history's slack: 10 lets it exceed its revision limit by a tenth before a compaction.
 
-Without that slack compactions would be frequent, and each one costs a log entry and a scan.
+Without slack, compactions would be frequent, and each one costs a log entry and a scan.
 """
 
 

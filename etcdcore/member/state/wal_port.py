@@ -34,7 +34,10 @@ class WalLog(LogPort):
         on_durable: Callable[[int], None],
         on_event: Callable[[WalEvent], None],
     ) -> None:
-        """Starts the writer thread. It calls `on_durable` and `on_event` (a full disk, an error) on `loop`."""
+        """Starts the thread that writes the log.
+
+        Both callbacks run on `loop`. `on_durable` reports finished writes, and `on_event` a full disk or an error.
+        """
         self._writer = WalWriter(self._wal, loop, on_durable, on_event)
 
     def append(self, entries: Sequence[Entry], hard_state: HardState | None, must_sync: bool, token: int) -> None:
