@@ -49,12 +49,12 @@ class PeerInbox:
             self._work.fail(error)
 
     def peer_unreachable(self, member_id: MemberId) -> None:
-        """Reports that messages to the member were not delivered."""
+        """Reports to Raft that messages to the peer `member_id` were not delivered."""
         if self._lifecycle.is_running:
             self._driver.peer_unreachable(member_id)
 
     def snapshot_sent(self, member_id: MemberId, is_delivered: bool) -> None:
-        """Reports whether a snapshot was delivered. Call it once for every snapshot message."""
+        """Reports to Raft whether a snapshot reached the peer. The transport calls this once for each snapshot."""
         if self._lifecycle.is_running:
             self._driver.snapshot_sent(member_id, is_delivered)
 

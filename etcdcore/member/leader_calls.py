@@ -5,11 +5,11 @@ The calls use these fields of a Raft `Message`:
     call      MSG_CALL            index: the call's number   context: kind u8 | body
     response  MSG_CALL_RESPONSE   index: the same number     context: status u8 | body, or the error's class name
 
-The field `commit` carries the sender's applied index. The leader answers only after it has applied as much as the
-caller, since the caller may already know a lease that the leader does not.
+The field `commit` carries the sender's applied index. The leader answers only once its own applied index has reached
+the caller's, since the caller may already know a lease that the leader does not.
 
-Messages may be lost, so a call is repeated to the current leader until it is answered. A membership change has its own
-number, by which the leader recognizes a repeat (`admin.membership_changes`).
+Messages may be lost, so a call is repeated to the current leader until it is answered. Each membership change carries a
+unique id, so the leader can recognize a repeated request (see `admin.membership_changes`).
 
 Invariants:
 1. Each call ends exactly once: by the leader's response, by timeout, or when the member stops.
@@ -69,9 +69,10 @@ PAUSE_TICKS: Final = 3
 Source: etcd's ensureLeadership.
 """
 CONFIRM_ELECTIONS: Final = 3
-"""For this many election timeouts after its process was paused, a leader does a ReadIndex before each lease response.
+"""The number of election timeouts for which a leader doubts its leadership after its process was suspended.
 
-Raft deposes a leader without a quorum within two election timeouts.
+During that time, the leader confirms its leadership with a ReadIndex before it answers a lease request. The value
+exceeds the two election timeouts within which Raft deposes a leader that has lost its quorum.
 """
 
 _DONE: Final = 0
@@ -156,10 +157,13 @@ class LeaderCalls:
         self._tick = 0
         self._asked: Final[dict[int, _Call]] = {}
         self._early: list[Message] = []
-        """Received calls and responses that are deferred until this member has applied as much as their sender."""
+        """Received calls and responses that wait until this member's applied index reaches their sender's."""
         self._changes: Final[asyncio.Queue[Message]] = asyncio.Queue(CHANGES_WAITING_MAX)
         self._making: Final[set[int]] = set()
-        """The call numbers of the followers' membership changes that are queued or in progress, to ignore repeats."""
+        """The call numbers of the followers' membership change requests that are queued or in progress.
+
+        A repeated request with one of these numbers is ignored.
+        """
 
     # --- calling ---
 
@@ -238,11 +242,11 @@ class LeaderCalls:
     # --- answering ---
 
     def is_sure_of(self, lease_id: int) -> bool:
-        """Returns whether this member may answer a request about the lease at once, from its local state.
+        """Returns whether this member may answer a request about the lease from its local state.
 
-        A leader that is the only voter always may. Any other leader must know the lease, and its process must not have
-        been paused recently, since another leader may have been elected during the pause. If the result is False, the
-        caller must send the request to the leader with `ask`.
+        The result is True on a leader that is the only voter. It is also True on a leader that knows the lease, if the
+        process has run without a recent pause in which it could have been deposed. If the result is False, send the
+        request to the leader with `ask`.
         """
         driver = self._driver
         if driver.raft.lone_read_index() != NO_INDEX:
@@ -270,7 +274,7 @@ class LeaderCalls:
             self._changes.put_nowait(message)
 
     def progressed(self) -> None:
-        """Retries the received messages that were waiting for this member to apply more log entries."""
+        """Handles the received messages that were deferred until this member had applied more log entries."""
         if self._early:
             early, self._early = self._early, []
             for message in early:

@@ -34,7 +34,7 @@ TRANSITIONS: Final = {
 
 @final
 class Lifecycle:
-    """The lifecycle state of one member. `accepts_requests` and `is_running` cache what every request checks."""
+    """The current lifecycle state of one member, with two flags derived from it that requests can check cheaply."""
 
     __slots__ = ("accepts_requests", "is_running", "state")
 

@@ -14,16 +14,13 @@ from etcdcore.types import KeyEvent, MemberId, Term
 
 
 def adapt_listener(listener: RevisionListener) -> RevisionListener:
-    """Returns the listener, wrapped in an adapter if its `revision_applied` has no parameter named `note`.
-
-    Code compiled with mypyc passes `note` by keyword to a subclass that is not compiled. So an override needs the
-    adapter not only if it omits that parameter, but also if it renames the parameter.
-    """
+    """Returns the listener, wrapped in an adapter if its `revision_applied` has no parameter named `note`."""
     method: Callable[..., None] = listener.revision_applied
     try:
         signature = inspect.signature(method)
     except ValueError:  # A compiled override may have no signature; the compiler has checked it.
         return listener
+    # The name matters, because code compiled with mypyc passes `note` by keyword to a subclass that is not compiled.
     if "note" in signature.parameters:
         return listener
     try:

@@ -213,9 +213,9 @@ class Member(TaskOwner):
     ) -> "Member":
         """Locks the data directory, reads the log and opens the store. This call blocks.
 
-        `connect` creates the transport to the peers. It receives a member that is not fully constructed yet, so it may
-        only store that reference. `file_ops`, `engine` and `rng` let tests inject faults. Raises StorageError (for a
-        locked, corrupted or unusable directory) or EngineError.
+        `connect` is a function that creates the transport to the peers. It is called with the partly constructed
+        member, and must not use that member yet. `file_ops`, `engine` and `rng` let tests inject faults. Raises
+        StorageError (for a locked, corrupted or unusable directory) or EngineError.
         """
         parts = open_parts(config, file_ops, engine)
         try:
@@ -266,9 +266,10 @@ class Member(TaskOwner):
         return self._driver.write_state.is_full
 
     def note_refusal(self) -> None:
-        """Called when the member begins or ceases to accept writes.
+        """Handles a change in whether the member accepts writes.
 
-        Logs that the disk is full or has space again, and wakes the tasks in `wait_writable`.
+        Logs when the disk becomes full or has space again. Wakes the tasks in `wait_writable` if writes can proceed or
+        the member has stopped.
         """
         write_state = self._driver.write_state
         if write_state.is_full != self._is_full_logged and not write_state.is_stopped:
@@ -329,7 +330,7 @@ class Member(TaskOwner):
     async def _checkpoint_last(self, has_served: bool) -> None:
         """Syncs the store and truncates the log for the last time before the member closes.
 
-        An error is kept for `serve` to raise. The log then stays intact, and the member still closes.
+        If that fails, the log stays intact and the member still closes. `serve` raises the error afterwards.
         """
         try:
             await self._checkpoints.wait_idle()
@@ -381,7 +382,7 @@ class Member(TaskOwner):
 
     @property
     def reserve_bytes(self) -> int:
-        """The free disk space that temporary files must leave for the log."""
+        """The number of bytes of disk space reserved for the write-ahead log. Temporary files must not use them."""
         return self._parts.space.reserve_bytes
 
     @property
@@ -420,10 +421,10 @@ class Member(TaskOwner):
         return self._contact.silent_ticks() * self._config.tick_ms
 
     def is_stranded(self) -> bool:
-        """Returns whether pending requests cannot complete: all committed entries are applied, and the quorum is lost.
+        """Returns whether this member has lost its quorum and has no committed entries left to apply.
 
-        The quorum counts as lost if too few voters are connected, or if no majority was reached for an election
-        timeout.
+        Pending requests then cannot complete. The quorum counts as lost if too few voters are connected, or after an
+        election timeout without contact with a majority.
         """
         return self._shutdown.is_stranded()
 
@@ -507,8 +508,8 @@ class Member(TaskOwner):
     def watch_hub(self) -> WatchHub:
         """The registry of etcd watchers on this member's store.
 
-        A service that opens watch streams must itself pass each new revision to the registry, and run the catch-up of
-        watchers that are behind.
+        The member does not deliver events to it. A service that opens watch streams must call `WatchHub.notify` for
+        each new revision, and `WatchHub.catch_up` for watchers that are behind.
         """
         return self._state.watch_hub
 
@@ -547,7 +548,8 @@ class Member(TaskOwner):
     def read_index(self, proposal: Proposal) -> None:
         """Starts a linearizable read (Raft's ReadIndex).
 
-        `proposal` receives the store's revision once this member has applied every entry that is committed by now.
+        The callback `proposal` receives the store's revision once this member has applied every entry that was
+        committed before this call.
         """
         self._driver.read_index(proposal)
 
@@ -564,7 +566,10 @@ class Member(TaskOwner):
         self._periodic.when_compacted(proposal)
 
     def read_page(self, key: bytes, range_end: bytes, revision: int, limit: int) -> list[KeyValue] | CoreError:
-        """Returns the first `limit` pairs of a key range at a revision. Unlike `range`, it does not count all keys."""
+        """Returns the first `limit` key-value pairs of a key range at a revision.
+
+        Unlike `range`, this method does not compute the total number of keys in the range.
+        """
         store = self._state.store
         error = store.check_revision(revision)
         return store.page(key, range_end, revision, limit) if error is None else error

@@ -35,21 +35,20 @@ EXPIRED_LEASES_MAX: Final = 500
 CHECKPOINT_PAUSE_S: Final = 0.1
 """The interval at which the member checks whether to sync the store and truncate the log (a checkpoint)."""
 HASH_PAUSE_MAX_S: Final = 0.1
-"""The longest pause between two steps of hashing the history for a compaction.
-
-etcd hashes and removes records in one pass. Hashing is a separate pass in this store, so a long
-`--compaction-sleep-interval` would otherwise delay a compaction twice.
-"""
+"""The longest pause between two steps of computing a compaction's hash, which members compare to detect corruption."""
 STEP_PIECE: Final = 100
 """The number of records that a compaction processes between two checks of the clock."""
 HASH_PIECE: Final = 1000
 """The number of records that a compaction hashes between two checks of the clock. Hashing is cheaper than removing."""
 MAINTENANCE_INTERVAL_S: Final = 1.0
-"""The interval at which automatic compaction is considered, and a commit that failed on a full disk is retried."""
+"""The interval at which the member checks whether an automatic compaction is due.
+
+A commit of the storage engine that failed on a full disk is retried at the same interval.
+"""
 LOW_SPACE_WARNING_S: Final = 600.0
 """The shortest interval between two warnings that history is compacted early because disk space is low."""
 LOW_SPACE_WAIT_S: Final = 1.0
-"""The longest time that a sync of the store waits for a compaction that was started because disk space is low."""
+"""The longest time for which the member, when low on disk space, waits for a compaction to free some."""
 LOW_SPACE_POLL_S: Final = 0.005
 """The interval at which the member checks whether a compaction that was started for low disk space has finished."""
 
@@ -220,10 +219,10 @@ class PeriodicTasks:
         return True
 
     async def _hash_before(self, revision: int, compacted_before: int) -> None:
-        """Computes etcd's compaction hash for the compaction at `revision`, before any record is removed.
+        """Computes etcd's hash of the key history that the compaction at `revision` is about to process.
 
-        Members compare this hash to detect corruption, so it is computed even if a later compaction has already been
-        requested. A compaction that is resumed after a restart gets no hash, because some records may already be gone.
+        Members compare these hashes to detect corruption, so every requested compaction gets one. The exception is a
+        compaction that resumes after a restart, because it may already have removed records.
         """
         store = self._state.store
         hashing = HashRun(store, revision, compacted_before)
@@ -243,6 +242,8 @@ class PeriodicTasks:
             if left:
                 await self._yield_after_slice()
             else:
+                # etcd hashes and removes records in one pass, whereas this store makes two passes. The limit keeps a
+                # long `--compaction-sleep-interval` from doubling the duration of a compaction.
                 await asyncio.sleep(min(self._pace.step_ends(perf_counter(), thread_time()), HASH_PAUSE_MAX_S))
 
     def _log_compaction(self, run: CompactionRun, took_s: float) -> None:
@@ -265,7 +266,7 @@ class PeriodicTasks:
     def when_compacted(self, proposal: Proposal) -> None:
         """Calls `proposal.applied` with the current revision once no compaction is running.
 
-        A running compaction is no longer throttled while a caller waits for it.
+        Until then, the compaction takes only its minimum pauses, even if clients keep the member busy.
         """
         self._waiting.append(proposal)
         self._is_compaction_urgent.set()
@@ -293,10 +294,10 @@ class PeriodicTasks:
                 self._driver.submit(LeaseRevoke(lease_id), None, leader_only=True)
 
     async def _compact_if_space_is_low(self) -> None:
-        """Compacts the older half of the history if the store is about to fill the disk.
+        """Frees disk space by compacting the older half of the key history, if the store is about to fill the disk.
 
-        Only the leader proposes the compaction. A follower just finishes any compaction that is already running. Call
-        this before syncing the store, because freed pages become reusable only after a sync.
+        Only the leader proposes the compaction. Leader and followers then wait up to LOW_SPACE_WAIT_S for a running
+        compaction to finish. Call this before syncing the store, because freed pages become reusable only after a sync.
         """
         state, loop = self._state, asyncio.get_running_loop()
         self._work.commit()

@@ -93,7 +93,8 @@ class Clock(ABC):
 class Host(ABC):
     """The owner of a Raft `Driver`. It schedules the driver's work and receives the driver's notifications.
 
-    The driver repeats `want_flush` or `want_apply` only after the requested call has run.
+    After calling `want_flush` or `want_apply`, the driver does not call that method again until the scheduled work has
+    run.
     """
 
     __slots__ = ()
@@ -112,7 +113,7 @@ class Host(ABC):
 
     @abstractmethod
     def refusal_changed(self) -> None:
-        """Called when the member begins or ceases to refuse commands, or to hold them for lack of a leader."""
+        """Called when the member starts or stops refusing commands, or queuing them because it has no leader."""
 
     @abstractmethod
     def apply_was_slow(self, index: LogIndex, took_s: float) -> None:

@@ -23,10 +23,10 @@ class Proposal(ABC):
     __slots__ = ()
 
     def knows_changes(self) -> bool:
-        """Returns True if the submitter already knows which keys the command changes, and so needs no key events.
+        """Returns True if the submitter needs no list of the keys that the command changed (watch events).
 
-        The member then builds no events, unless a listener wants them. The result of a successful transaction of plain
-        puts and deletes is then just the revision.
+        The member then saves the work of building that list, unless a listener needs it. If the list is skipped, a
+        successful transaction of plain puts and deletes has only its revision as the result.
         """
         return False
 
@@ -67,10 +67,10 @@ class Proposal(ABC):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class OrderListener(ABC):
-    """Receives commands on the leader as soon as their order in the log is fixed, before they are committed.
+    """A listener that sees commands on the leader as soon as their log order is fixed, before they are committed.
 
-    This is for a program on the leader that computes each write from its earlier, still uncommitted writes, and submits
-    it with `leader_only=True`. The listener shows that program which other commands come between its writes.
+    Use it if your program runs on the leader and computes new writes from writes that are not committed yet. The
+    program submits its own writes with `leader_only=True`, and the listener receives all other commands.
     """
 
     __slots__ = ()
@@ -95,10 +95,10 @@ class RevisionListener(ABC):
     __slots__ = ()
 
     def wants_known_changes(self) -> bool:
-        """Returns whether this listener needs the key events of every command.
+        """Returns whether this listener needs the key events of every command. The member asks before each log entry.
 
-        A command's submitter may declare that it needs no events (`Proposal.knows_changes`). The member then skips
-        building them, unless some listener returns True from this method. It is called before each log entry.
+        If all listeners return False, the member builds no events for a command whose submitter needs none either
+        (`Proposal.knows_changes`).
         """
         return self.wants_brief()
 

@@ -21,14 +21,14 @@ _log = get_logger()
 STOP_DRAIN_S: Final = 5.0
 """How long a stopping member waits for its pending commands. The remaining ones fail with an unknown outcome."""
 POLL_S: Final = 0.01
-"""The interval at which a stopping member rechecks its state, since no event signals a lost connection or election."""
+"""The interval at which a stopping member checks for lost connections and elections, which it has to poll for."""
 
 
 @final
 class Shutdown:
     """Transfers leadership and waits for pending commands when a member stops.
 
-    The member sets the event `progressed` whenever a wait may be over.
+    The member must set the event `progressed` whenever it applies entries or its leader changes.
     """
 
     def __init__(
@@ -100,9 +100,9 @@ class Shutdown:
         return asyncio.get_running_loop().time() + config.tick_ms * config.election_ticks / 1000
 
     async def _wait_progress(self, deadline_s: float) -> bool:
-        """Waits for the member's next event, or for POLL_S, and returns True.
+        """Waits until the member applies entries or its leader changes, but at most POLL_S, and returns True.
 
-        Returns False at once if the deadline has passed, the member has stopped or the quorum is lost.
+        Returns False without waiting if the deadline has passed, the member has stopped or the quorum is lost.
         """
         if not self._lifecycle.is_running or self.is_stranded():  # invariant 1
             return False

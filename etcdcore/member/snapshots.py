@@ -1,7 +1,7 @@
 """Provides snapshots for other members, and receives and installs the leader's snapshot.
 
-    leader:    open_source -> a file with a copy of the state, shared by all receivers -> read at each one's speed
-    receiver:  open_sink -> the stream -> a new storage engine -> loaded into memory -> Raft's message -> `install`
+The leader copies its state into a file, from which several receivers can be served, each at its own speed. A receiver
+writes the data into a new storage engine and loads it into memory. Only then does Raft get the snapshot message.
 
 The steps of an installation, and what recovery does after a crash that follows each step:
 
@@ -46,23 +46,20 @@ COPIES_MAX: Final = 2
 Each file needs disk space.
 """
 KEPT_S: Final = 30.0
-"""How long an unused outgoing or partly received snapshot is kept.
+"""The time after which an unused snapshot file, outgoing or partly received, is deleted.
 
-etcd keeps its log equally long after sending a snapshot.
+The value is taken from etcd, which postpones log compaction for this long after it sends a snapshot.
 """
 RETAINED_BYTES_MAX: Final = 256 << 20
 """The limit on the log that the leader keeps in memory for members that are receiving a snapshot."""
 COPY_GROWTH_BYTES_MAX: Final = RETAINED_BYTES_MAX // 2
-"""The limit on the growth of the log while the leader writes a snapshot file. Writing speeds up to stay within it.
+"""The bytes by which the Raft log may grow while the leader writes a snapshot file for a follower.
 
-The leader must keep these new entries for the receiver. They may use only half of RETAINED_BYTES_MAX, because the log
-grows further while the file is sent.
+The leader writes the file faster when needed to meet this limit. It must keep the new entries in memory for the
+follower, and the other half of RETAINED_BYTES_MAX is left for entries that arrive while the file is sent.
 """
 RETRY_S: Final = 3.0
-"""The pause before a failed snapshot transfer is retried, since the receiver's disk may be full.
-
-Without the pause, Raft would retry with every heartbeat.
-"""
+"""The pause before a failed snapshot transfer is retried. Without it, Raft would retry with every heartbeat."""
 CLEANUP_INTERVAL_S: Final = 1.0
 _COPY_PREFIX: Final = "outgoing-"
 _NAME_BYTES: Final = 8
@@ -75,9 +72,10 @@ class CopySource(SnapshotSource):
     """Reads a snapshot file for one receiving member. Several receivers may share the file."""
 
     def __init__(self, copy: StateCopy, message: Message, broken_s: dict[MemberId, float]) -> None:
-        """`broken_s` maps each member to the time of its last failed transfer, and is used to delay retries.
+        """Creates a reader of the snapshot file `copy`, which is to be sent to the target of `message`.
 
-        This reader updates `broken_s` if it is closed before the end of the file.
+        If this reader is closed before the end of the file, it records the time of that failure in `broken_s`, under
+        the target's id. The leader uses that time to delay the retry.
         """
         self._copy: StateCopy | None = copy
         self._message: Final = message
@@ -202,7 +200,7 @@ class Snapshots(SnapshotPort):
     def open_source(self, message: Message) -> SnapshotSource | None:
         now_s = asyncio.get_running_loop().time()
         if now_s - self._broken_s.get(message.target, -RETRY_S) < RETRY_S:
-            return None
+            return None  # The cause of the last failure, such as a full disk on the receiver, may persist.
         copy = self._find_copy(message) or self._begin_copy()
         if copy is None:
             self._broken_s[message.target] = now_s
@@ -299,7 +297,7 @@ class Snapshots(SnapshotPort):
         reception.check()
 
     async def _load(self, reception: Reception) -> None:
-        """Loads a received snapshot into memory, in a thread. An error is recorded in `reception`, for the sender."""
+        """Loads a received snapshot into memory, in a thread. If loading fails, marks `reception` as failed."""
         try:
             await reception.finish()
             engine = self._state.engine.open_successor()

@@ -28,9 +28,10 @@ from etcdcore.raft.raw_node import RawNode
 from etcdcore.types import LogIndex, MemberId
 
 LONG_STEP_ELECTIONS: Final = 0.25
-"""If applying entries blocks the member for this share of an election timeout, elections and expiries are postponed.
+"""The time from which applying log entries counts as slow, as a fraction of the election timeout.
 
-The share is small because a peer may need several times as long for the same entries.
+After a slow apply, the member postpones elections and lease expiry. The fraction is small because a peer may need
+several times as long for the same entries.
 """
 WAIT_STEPS: Final = 4
 """Limits the wait for other members to apply a slow entry, as a multiple of the time that this member needed."""
@@ -42,10 +43,10 @@ MARGIN_ELECTIONS_MAX: Final = 4
 
 @final
 class _LongStep:
-    """The grace period that follows one slow run of applying log entries, which ended at the log index `index`.
+    """A period in which elections and lease expiry are postponed, because applying the log up to `index` was slow.
 
-    Elections and expiries are postponed until the other members have also applied `index`, but for `wait_ticks` at
-    most. They are then postponed for `margin_ticks` more, so that lease renewals can arrive.
+    The period lasts until the other members have also applied `index` (at most `wait_ticks`), plus `margin_ticks` for
+    lease renewals to arrive.
     """
 
     __slots__ = ("began_ms", "index", "margin_ticks", "wait_ticks")
@@ -114,7 +115,7 @@ class Grace:
     def tick(self) -> None:
         """Counts down the time for which elections and expiries are postponed. Call this before Raft's tick.
 
-        Until that time is over, Raft is notified to treat every connected member as active.
+        Until that time is over, each call marks every connected member as active in Raft.
         """
         steps = self._steps
         if not steps:

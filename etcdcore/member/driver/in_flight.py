@@ -66,11 +66,12 @@ class InFlight:
             self._waiting.appendleft(self._sent.pop())
 
     def begin_term(self) -> list[Batch]:
-        """Queues all unapplied batches to be sent to the new term's leader, and returns the batches that must fail.
+        """Queues the unapplied batches to be sent again, to the new term's leader.
 
-        The returned batches were submitted as `leader_only`, which makes them valid for one term only. Resending the
-        others cannot duplicate them: once a new term's entry is applied, no earlier term's entry can follow.
+        Batches submitted as `leader_only` are valid for one term only, so they are removed and returned instead. The
+        caller must fail them.
         """
+        # Resending creates no duplicates, because no entry of an earlier term can follow an entry of the new term.
         self.resend_from(0)
         self.position = 0
         own: list[Batch] = []
@@ -98,7 +99,10 @@ class InFlight:
         self.position += 1
 
     def proposed_before(self, time_s: float) -> list[Proposal | None]:
-        """Returns the submitters' callbacks for the commands in all batches that were created before `time_s`."""
+        """Returns the result callback of each unapplied command whose batch was created before `time_s`.
+
+        The list has None for a command that was submitted without a callback.
+        """
         proposals: list[Proposal | None] = []
         for batches in (self._sent, self._waiting):
             for batch in batches:

@@ -1,4 +1,4 @@
-"""Propagates a change of Raft leader to leases, pending linearizable reads, the acceptance of writes and listeners."""
+"""Handles a change of Raft leader: updates leases, retries linearizable reads, and holds or resumes writes."""
 
 from typing import Final, final
 

@@ -1,11 +1,7 @@
 """Tracks the unfinished writes to the write-ahead log, and holds back the Raft messages that depend on them.
 
-Each write has a sequence number, called its token.
-
-    append with token 7 ... `durable(7)` -> Raft counts the entries as persisted, and write 7's messages are sent
-
 Invariants:
-1. Tokens increase, and the log reports them in order.
+1. Each write has an increasing sequence number (`token`), and the log reports finished writes in that order.
 2. A message that acknowledges a write of this member is sent only after that write is durable.
 """
 
@@ -91,7 +87,7 @@ class LogWrites:
     def truncate(self, meta: SnapshotMeta) -> None:
         """Records a snapshot at `meta.index` in the log, and deletes the log segments that the snapshot covers.
 
-        The storage engine must be synced to disk up to that index.
+        The caller must first sync the storage engine to disk up to that index.
         """
         self.append_snapshot(meta, is_installed=False)
         self._disk.release_before(LogIndex(meta.index + 1))

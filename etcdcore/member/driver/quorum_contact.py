@@ -1,10 +1,10 @@
 """Tracks whether this member still reaches a majority, to distinguish a network partition from an election.
 
-In both cases the leader's heartbeats stop. Followers do not normally send each other messages, so a member that misses
-heartbeats probes all voters. If a majority answers, the member is not partitioned. Voters answer without using their
-disks.
+In both cases the leader's heartbeats stop. So a member that misses heartbeats sends a probe to all voters. If a
+majority answers, the member is not partitioned. A slow disk does not delay a voter's answer.
 
-Time is counted in Raft ticks. A pause of this process counts as one tick, so it is not mistaken for a partition.
+Time is counted in Raft ticks. If this process is suspended, only one tick passes, however long the suspension lasts. So
+a suspension is not mistaken for a partition.
 """
 
 from typing import Final, final

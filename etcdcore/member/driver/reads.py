@@ -63,10 +63,10 @@ class ReadBarriers:
     )
 
     def __init__(self, counts: MemberCounts, ticks_max: int, nonce: int) -> None:
-        """A read that gets no read index within `ticks_max` ticks fails with RequestTimedOut.
+        """Creates an empty queue of reads. A read that gets no read index within `ticks_max` ticks times out.
 
-        `nonce` must differ for each start of the member, because a late response to the previous process would carry a
-        stale index.
+        `nonce` is sent with every ReadIndex request. It must differ for each start of the member, so that a late
+        response to a request from before the restart is ignored.
         """
         self._nonce: Final = nonce
         self._counts: Final = counts
@@ -75,7 +75,7 @@ class ReadBarriers:
         self.unsent: list[Proposal] = []
         self._delay: Final = BatchDelay()
         self._groups: Final[deque[_Group]] = deque()
-        """The batches of reads that wait for a read index from the leader, oldest first."""
+        """The groups of reads that wait for a read index from the leader, oldest first."""
         self._last_round = 0
         self._is_round_due = False
         self._waiting: Final[deque[tuple[LogIndex, _Group]]] = deque()

@@ -3,7 +3,7 @@
 from typing import Final, final
 
 DISK_FULL: Final = -1
-"""A placeholder for a log write's sequence number. It means that the disk is full and no write is in progress."""
+"""The value to pass to `StallWatch.has_stalled` when no log write is in progress because the disk is full."""
 
 
 @final

@@ -1,6 +1,6 @@
 """Packs this member's commands into batches and gets each batch into the leader's log exactly once.
 
-    submit -> flush -> batches -> Raft on the leader, MSG_FORWARD on a follower -> the log -> applied
+A leader proposes its batches to Raft directly. A follower forwards its batches to the leader in MSG_FORWARD messages.
 
 Invariants:
 1. Commands enter the log once each and in submission order, across leader changes.
@@ -129,7 +129,10 @@ class Submissions:
         nonce: int,
         applied_term: Term,
     ) -> None:
-        """`nonce` is a 64-bit number that must differ for each start of the process."""
+        """Creates an empty queue of commands.
+
+        `nonce` is a 64-bit number that identifies this process to the leader. It must differ for each start.
+        """
         self._config: Final = config
         self._raft: Final = raft
         self._peers: Final = peers
@@ -152,7 +155,10 @@ class Submissions:
         self._delay: Final = BatchDelay()
         self._quiet_ticks = 0
         self._credit_bytes = _UNLIMITED_BYTES
-        """The bytes of commands that may still be sent to the leader before writes are throttled to save disk space."""
+        """The bytes of commands that this member may still send to the leader. At 0 or less, further commands wait.
+
+        The limit keeps the log from filling a small disk.
+        """
         # The leader's side: the latest stream of each process.
         self._streams: Final[dict[tuple[MemberId, int], _Stream]] = {}
         self._streams_term = Term(0)
@@ -206,8 +212,8 @@ class Submissions:
     def overdue(self, age_s: float) -> list[Proposal | None]:
         """Returns the callbacks of the commands that were submitted more than `age_s` ago and are not yet applied.
 
-        That happens when the disk has stalled or no leader exists. The commands stay queued and get their results
-        later. Until then every call returns the same callbacks again.
+        Commands become overdue when the disk stalls or no leader exists. This call does not remove or fail them, so the
+        next call may return the same callbacks.
         """
         before_s = self._clock.now_s() - age_s
         waiting = self.in_flight.proposed_before(before_s)
@@ -244,7 +250,7 @@ class Submissions:
         return True
 
     def begin_flush(self) -> None:
-        """Clears the flag that marks a flush of the queued commands as scheduled, so that another can be scheduled."""
+        """Records that the scheduled `Driver.run_flush` has begun, so that `flush_soon` can schedule the next one."""
         self._is_flush_due = False
 
     def is_delaying(self) -> bool:

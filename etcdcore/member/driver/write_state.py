@@ -15,8 +15,8 @@ class WriteState:
     - After shutdown, new commands are refused with ServerStopped.
     - On a full disk, new commands are refused with NoSpace.
     - Without a leader, commands are accepted and wait.
-    - During an etcd alarm, commands are accepted, because those that free space must still pass. A user's write fails
-      later, when it is applied.
+    - During an etcd alarm, commands are accepted, so that clients can still free space. A write that the alarm forbids
+      fails when it is applied.
 
     `refusal` is the error with which new commands are refused, or None.
     """
