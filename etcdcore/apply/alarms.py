@@ -17,7 +17,7 @@ ALARM_NOSPACE: Final = 1
 ALARM_CORRUPT: Final = 2
 ALARM_NAMES: Final = ("NONE", "NOSPACE", "CORRUPT")
 ALARMS_MAX: Final = 1024
-"""A client may raise an alarm for any member id, so the number is limited. Further alarms are ignored."""
+"""The maximum number of active alarms. Without a limit, a client could raise one for every possible member id."""
 
 
 @final
@@ -58,9 +58,9 @@ class Alarms:
         return len(self._active) > 0
 
     def listed(self, kind: int = ALARM_NONE, member_id: int = 0) -> list[Alarm]:
-        """Returns the active alarms, sorted by kind and member.
+        """Returns the active alarms of the given kind and member, sorted by kind and member.
 
-        `kind` and `member_id` filter the result, unless they are ALARM_NONE and 0.
+        The default `kind` matches all kinds, and the default `member_id` matches all members.
         """
         return sorted(
             (alarm for alarm in self._active if kind in (ALARM_NONE, alarm.kind) and member_id in (0, alarm.member_id)),
@@ -86,7 +86,7 @@ class Alarms:
     def deactivate(self, member_id: int, kind: int) -> list[Alarm]:
         """Disarms an alarm and returns a list with that alarm, or an empty list if the alarm was not active.
 
-        A `member_id` of 0 does not mean all members.
+        `member_id` must match exactly. The id 0 is not a wildcard.
         """
         alarm = Alarm(member_id, kind)
         if alarm not in self._active:

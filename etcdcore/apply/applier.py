@@ -120,10 +120,11 @@ class Applier:
         return TxnResult(store.end_revision(), chosen.succeeded, responses)
 
     def apply_plain(self, txn: Txn, events: list[KeyEvent] | None) -> int:
-        """Applies a transaction of simple puts and deletes without building results, and returns the store's revision.
+        """Applies a simple transaction without building results, and returns the store's revision.
 
-        This is the fast path of most writes. It applies only if all compares hold and no operation can fail or return
-        data. Otherwise the method changes nothing and returns 0, and the caller must use `apply` instead.
+        This is the fast path for most writes. A transaction is simple if all its compares hold and its success branch
+        has only puts and deletes that cannot fail or return data. For any other transaction, this method changes
+        nothing and returns 0. The caller must then use `apply`.
         """
         store = self.store
         lessor = self.lessor

@@ -103,12 +103,12 @@ def _check_operations(txn: Txn, operations_max: int) -> CoreError | None:
 
 @final
 class _Writes:
-    """Finds keys that a transaction's branch writes twice, by collecting the branch's puts and deletes.
+    """The keys that one branch of a transaction puts and deletes, collected to detect a key that is written twice.
 
-    For compatibility, the check overlooks the same two conflicts as etcd's checkIntervals:
+    Like etcd's checkIntervals, this check misses two kinds of conflict:
 
     - One nested transaction puts a key, and a later nested transaction deletes that key.
-    - A put's key is covered by a delete without an upper bound (a range end of one zero byte).
+    - A key is put, and also lies in a deleted range that has no upper bound.
     """
 
     __slots__ = ("ends", "puts", "starts")

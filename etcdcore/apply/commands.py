@@ -1,11 +1,8 @@
-"""The commands that a log entry carries. Each command encodes itself in the binary format of the module `layout`.
-
-`Compare` and `Txn` cache their encoding, because zkbridge reuses the same compare and the same failure branch in all
-its transactions.
+"""The commands in a Raft log entry, such as put, delete and transaction. `layout.py` defines their binary format.
 
 Invariants:
 1. Commands are immutable.
-2. Decoding an encoded batch of commands gives an equal batch.
+2. Encoding a list of commands and decoding the result gives an equal list.
 """
 
 from collections.abc import Sequence
@@ -92,7 +89,7 @@ class Compare:
         self.encoded = b""
 
     def encode(self) -> bytes:
-        """Encodes the compare and caches the result in `encoded`."""
+        """Encodes the compare and caches the result in `encoded`, since zkbridge reuses compares."""
         operand = self.operand
         if isinstance(operand, int):
             number, has_bytes, text = operand, 0, b""
@@ -267,14 +264,17 @@ class Txn:
         self.encoded = b""
 
     def encode(self) -> bytes:
-        """Encodes the transaction and caches the result in `encoded`."""
+        """Encodes the transaction and caches the result in `encoded`.
+
+        The cache helps because zkbridge reuses the same failure branch in all its transactions.
+        """
         parts: list[bytes] = []
         self.encode_into(parts)
         self.encoded = encoded = b"".join(parts)
         return encoded
 
     def encode_into(self, parts: list[bytes]) -> int:
-        """Appends the encoding to `parts` and returns its length. The caller joins the parts once per log entry."""
+        """Appends the encoded transaction to `parts`, in several pieces, and returns the number of bytes appended."""
         compares = self.compares
         success = self.success
         failure = self.failure
@@ -351,10 +351,13 @@ PlainCommand = Put | DeleteRange | Range | Txn | Compaction | LeaseGrant | Lease
 
 @final
 class AsUser:
-    """Wraps a client's command, so that the user's permissions and the active alarms are checked when it is applied.
+    """A client's command together with the user who sent it.
 
-    `auth_revision` is the auth revision at which the user was authenticated. For an anonymous client, the revision is 0
-    and the name is empty. Commands without this wrapper come from the server itself and are not checked.
+    When the command is applied, the user's permissions and the active alarms are checked. The server's own commands
+    have no such wrapper and skip these checks.
+
+    `auth_revision` is the revision of etcd's auth store when the user was authenticated. An anonymous client has an
+    empty `user_name` and an `auth_revision` of 0.
     """
 
     __slots__ = ("auth_revision", "command", "user_name")

@@ -33,8 +33,8 @@ def holds(store: Store, compare: Compare) -> bool:
 def holds_for(store: Store, compare: Compare, entry: KeyIndex) -> bool:
     """Returns True if a transaction's compare holds for one key.
 
-    `entry` gives the key's version, lease, create revision and mod revision. These are the current values, or past
-    values if the caller evaluates the compare at an older revision.
+    `entry` gives the key's version, lease, create revision and mod revision. To evaluate the compare at an older
+    revision, pass an entry with the values from that revision.
     """
     operand = compare.operand
     result = compare.result

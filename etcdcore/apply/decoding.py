@@ -62,9 +62,9 @@ from etcdcore.apply.layout import (
 from etcdcore.errors import CommandFormatError
 
 TXN_DEPTH_MAX: Final = 130
-"""The deepest nesting of transactions that is decoded.
+"""The maximum nesting depth of transactions that the decoder accepts.
 
-No valid transaction is deeper, since each level uses at least one of the 128 operations that `check_txn` allows.
+A valid transaction is never this deep: it may have 128 operations, and each nested transaction counts as one.
 """
 GUARDS_BYTES_MAX: Final = 1 << 20
 """The size limit of the cache of decoded transaction compares. A full cache is cleared.
@@ -157,9 +157,10 @@ class BatchDecoder:
         return found, end
 
     def _take_failure(self, data: bytes, offset: int, count: int) -> int:
-        """Decodes a transaction's failure branch into `_failure`, and returns the offset after the branch.
+        """Decodes a transaction's failure branch and stores its operations in `self._failure`.
 
-        Decoding is skipped if the bytes equal those of the previous transaction's failure branch.
+        If the previous transaction had the same failure branch, the stored operations are reused. Returns the offset
+        after the branch.
         """
         end = offset + len(self._failure_bytes)
         if count == len(self._failure) and data[offset:end] == self._failure_bytes:

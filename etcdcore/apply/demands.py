@@ -1,4 +1,4 @@
-"""Estimates how much reading a write request causes: the key-value pairs returned and the keys visited."""
+"""Estimates the size of a write request: how many key-value pairs it returns, and how many keys it scans."""
 
 from typing import Final
 
@@ -8,16 +8,16 @@ from etcdcore.mvcc.store import Store
 
 MANY_PAIRS: Final = 1 << 40
 VISITED_KEYS_EXTRA: Final = 1_000_000
-"""Part of the limit on the keys that one transaction may visit in its compares and deletes.
+"""The number of keys that a transaction's compares and deletes may scan even if the store is empty.
 
-The limit is twice the number of keys in the store, plus this many.
+Each key in the store raises this limit by two.
 """
 
 
 def count_read_pairs(op: Op) -> int:
     """Returns an upper bound on the number of key-value pairs in the operation's response.
 
-    The store is not read, so the size of a key interval is unknown. Each interval counts as the huge number MANY_PAIRS.
+    This function does not read the store, so it assumes that every key range is huge (MANY_PAIRS keys).
     """
     if isinstance(op, Put):
         return 1 if op.prev_kv else 0
@@ -59,9 +59,9 @@ def visited_keys_max(store: Store) -> int:
 
 
 def count_visited_keys(store: Store, op: Op, count: int = 0) -> int:
-    """Counts the keys that an operation's range compares and range deletes would visit, and adds them to `count`.
+    """Returns `count` plus the number of keys that the operation's compares and deletes of key ranges would scan.
 
-    Counting stops early once the total exceeds the limit for one transaction, `visited_keys_max`.
+    Counting stops early once the total exceeds `visited_keys_max`, the limit for one transaction.
     """
     if isinstance(op, Txn):
         for compare in op.compares:

@@ -1,13 +1,18 @@
-"""The replicated member table: the ids, names and URLs of the members, and the cluster version.
+"""The replicated member list: the ids, names and URLs of the members, and the cluster version.
 
-The tables have etcd's format. MEMBERS maps a hexadecimal member id to JSON, MEMBERS_REMOVED holds the ids of removed
-members, and CLUSTER holds clusterVersion and downgrade. Source: etcd server/etcdserver/api/membership,
-server/storage/schema/membership.go.
+It is stored in three tables, in etcd's format:
+
+- MEMBERS: a JSON record for each hexadecimal member id.
+- MEMBERS_REMOVED: the ids of removed members.
+- CLUSTER: the cluster version and the state of a downgrade.
 
 Invariants:
-1. The tables equal the state in memory, except that the initial members are stored only with the first change.
+1. The tables equal the state in memory. The exception is a new cluster, whose MEMBERS table stays empty until the
+   member list first changes.
 2. The id of a removed member is never used again.
-3. A change is checked again at apply. If it has become invalid, every member skips it.
+3. Every member validates a membership change when it applies the log entry, and skips an invalid change.
+
+Source: etcd server/etcdserver/api/membership, server/storage/schema/membership.go.
 """
 
 import json

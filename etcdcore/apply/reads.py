@@ -22,10 +22,7 @@ from etcdcore.types import KeyValue
 
 FEW_KEYS_MAX: Final = 256
 FEW_BYTES_MAX: Final = 96 * 1024
-"""The most bytes that `read_few_records` reads before it gives up on a range as too large.
-
-The last key-value pair may exceed the limit.
-"""
+"""The size limit of a range that `read_few_records` serves. The last key-value pair does not count towards it."""
 
 
 def read_range(store: Store, wanted: Range) -> RangeResult | CoreError:

@@ -1,6 +1,7 @@
-"""The results of applied commands. A refused command gives a `CoreError` as a value instead.
+"""The result types of successful commands. A command that fails returns a `CoreError` instead.
 
-`revision` is the revision of etcd's response header: the store's revision after a write, or at the time of a read.
+A result's `revision` is the one in etcd's response header: the store's revision after a write, or at the time of a
+read.
 """
 
 from typing import Final, final

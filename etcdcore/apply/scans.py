@@ -1,9 +1,9 @@
-"""Evaluates ranges and compares at a fixed revision in bounded steps. The store may be written between steps.
+"""Evaluates large range reads and compares in small steps, so that writes can be applied between the steps.
 
-The work of a step is limited by a budget in bytes. A visited key counts as `KEY_COST` bytes, and a record that is read
-counts as its length. The results equal those of `reads.read_range` and `compare.holds`, which do all the work at once.
+All steps read the same revision, so the result is the same as that of a single read. Each step has a work limit in
+bytes (its budget). Visiting a key costs `KEY_COST` bytes, and reading a record costs the record's length.
 
-Invariant: the caller registers the revision in `Store.pins`, so that no compaction removes its records between steps.
+Invariant: the caller adds the revision to `Store.pins`, which protects it from compaction until the last step.
 """
 
 from collections.abc import Iterator
@@ -70,9 +70,10 @@ class RangeScan:
     )
 
     def __init__(self, wanted: Range, revision: int, sub: int = WHOLE_REVISION) -> None:
-        """Prepares a read at `revision`. With `sub`, the read sees only the first `sub` changes of that revision.
+        """Prepares to read the range `wanted` at `revision`.
 
-        A range inside a transaction needs this, because the range must not see the transaction's later writes.
+        If `sub` is given, the read sees only the first `sub` writes of the transaction that created the revision. This
+        hides a transaction's later writes from a range read inside that transaction.
         """
         self._wanted: Final = wanted
         self._revision: Final = revision
@@ -142,9 +143,10 @@ class RangeScan:
                 self._is_counted = True
 
     def _take(self, store: Store, key: bytes, entry: KeyIndex, main: int, sub: int, records: list[bytes]) -> int:
-        """Appends one key-value pair to `records`, or keeps the pair for sorting.
+        """Adds one key-value pair to the result, unless the request's revision filters exclude the pair.
 
-        A pair that fails the request's revision filters is skipped. Returns the number of bytes read from the store.
+        If the result needs sorting, the pair is buffered. Otherwise it is appended to `records`. Returns the number of
+        bytes read from the store.
         """
         wanted = self._wanted
         read_bytes = 0

@@ -1,10 +1,15 @@
-"""Executes puts, deletes and transactions, including nested transactions, ranges and `prev_kv`.
+"""Executes puts, deletes and transactions, including nested transactions.
 
-A transaction takes three separate passes. `choose_branch` evaluates all compares on the state before the transaction,
-`check` finds any error, and `execute` then cannot fail. A single put or delete uses the same functions.
+A transaction is processed in three passes:
 
-Watch events are appended to the argument `events`, unless it is None. If the argument `with_pairs` is False, the
-results omit the key-value pairs of ranges and of `prev_kv`. Neither argument affects what is written.
+1. Evaluate all compares on the state before the transaction (`choose_branch`).
+2. Check the operations of the selected branch for errors (`check`).
+3. Execute those operations, which can no longer fail (`execute`).
+
+Many functions here share two parameters, neither of which affects what is written:
+
+- `events`: a list that receives the watch events, or None.
+- `with_pairs`: False to omit the key-value pairs of ranges and of `prev_kv` from the results.
 
 Source: etcd server/etcdserver/txn/txn.go.
 """
@@ -49,9 +54,9 @@ def succeeds(store: Store, txn: Txn) -> bool:
 
 
 def choose_branch(store: Store, txn: Txn) -> ChosenBranch:
-    """Evaluates a transaction's compares and returns the branch to execute, also for each nested transaction.
+    """Evaluates a transaction's compares and returns the branch to execute.
 
-    All compares, including nested ones, see the state before the outer transaction.
+    The branches of nested transactions are chosen at the same time, so all compares see the same state.
     """
     succeeded = succeeds(store, txn)
     branch = txn.success if succeeded else txn.failure

@@ -5,10 +5,10 @@ from etcdcore.apply.permissions import Permissions
 
 
 def written_intervals(command: Command, permissions: Permissions) -> list[tuple[bytes, bytes]]:
-    """Returns the intervals that the command may write, as (key, range end). Both branches of a transaction count.
+    """Returns the key ranges that the command may write if it is applied now, as (key, range end) pairs.
 
-    The result depends on the current leases and permissions. It is empty for a command that the user is not allowed to
-    run.
+    For a transaction, both branches are included. For a lease revocation, the result has the lease's keys. The result
+    is empty if the user is not allowed to run the command.
     """
     if isinstance(command, Put):
         return [(command.key, b"")]

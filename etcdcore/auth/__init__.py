@@ -1,7 +1,11 @@
-"""etcd's authentication and authorization: users, roles, permissions on key intervals, and tokens.
+"""etcd's authentication and authorization: users, roles, permissions and tokens.
 
-Start with `store`, the replicated state. `records` defines the stored format. `tokens` and `jwt_tokens` implement the
-two kinds of token. The package may import `mvcc`, `config`, `errors` and `varint`. It uses no clock, I/O or randomness.
+- `store`: the replicated users and roles, and the permission checks. Start here.
+- `records`: the stored format of users and roles, which is the same as etcd's.
+- `intervals`: the sets of keys that a user may access.
+- `tokens`, `jwt_tokens`: simple tokens and JSON web tokens.
+- `token_options`: the parser for `--auth-token`.
 
-Users and roles are stored with the same bytes as in etcd, and every member reaches the same decisions.
+The package uses no clock, I/O or randomness, so every member reaches the same decisions. It may import `mvcc`,
+`config`, `errors` and `varint`.
 """

@@ -1,7 +1,9 @@
 """Unions of key intervals, which represent the keys that a user may read or write.
 
-Example: [a,c) + [b,d) + the key x + [y,open) is stored as [a,d) [x,x+0) [y,open), where x+0 is x plus a zero byte. It
-covers [b,d) and x, but not [c,e). An end of None is open. Source: etcd server/auth/range_perm_cache.go.
+Example: the union of [a,c) and [b,d) is stored as [a,d). It covers [b,d), but not [c,e).
+
+A single key is stored as an interval that contains only that key. An interval without an upper bound has None as its
+end. Source: etcd server/auth/range_perm_cache.go.
 """
 
 from bisect import bisect_right
@@ -18,7 +20,7 @@ class Intervals:
     __slots__ = ("_ends", "_starts")
 
     def __init__(self, ranges: Sequence[tuple[bytes, bytes]]) -> None:
-        """Takes (key, range end) pairs as in etcd's requests.
+        """Builds the union of `ranges`, which are (key, range end) pairs as in etcd's requests.
 
         An empty range end means a single key, and a range end of one zero byte means no upper bound.
         """
@@ -37,15 +39,16 @@ class Intervals:
         self._ends: Final = ends
 
     def covers(self, key: bytes, range_end: bytes) -> bool:
-        """Returns True if every key of the given interval is in this union of intervals.
+        """Returns True if this union of intervals contains every key from `key` up to, but excluding, `range_end`.
 
-        An empty interval, such as [c,a), is treated as the single key c. etcd does the same, except that its answer may
-        vary for a user who has permissions on several intervals.
+        An empty interval, such as [c,a), is treated as the single key c.
         """
         position = bisect_right(self._starts, key) - 1
         if position < 0:
             return False
         if not range_end or (range_end <= key and range_end != OPEN_END):
+            # etcd also treats an empty interval as a single key, but its answer may vary for a user who has permissions
+            # on several intervals.
             return self._is_before_end(key, position)
         end = self._ends[position]
         if end is None:

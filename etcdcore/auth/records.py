@@ -46,7 +46,7 @@ class User:
         self.roles: Final = roles
         self.no_password: Final = no_password
         self.has_options: Final = has_options
-        """False if the stored user has no `options` field, as in old etcd versions. Encoding then omits the field."""
+        """True if the user's protobuf record has an `options` field. Records from old etcd versions have none."""
 
     @property
     def is_admin(self) -> bool:
@@ -131,7 +131,10 @@ def _field(tag: int, data: bytes) -> bytes:
 
 
 def _fields(data: bytes) -> list[tuple[int, int, bytes]]:
-    """Parses a message into (field number, varint value, bytes value). Other wire types raise EngineCorrupt."""
+    """Parses a protobuf message into one (field number, integer value, bytes value) tuple for each field.
+
+    Raises EngineCorrupt if the message is truncated, or if a field is neither a varint nor length-delimited.
+    """
     found: list[tuple[int, int, bytes]] = []
     offset = 0
     try:

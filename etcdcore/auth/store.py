@@ -60,8 +60,7 @@ _NUMBER: Final = Struct(">Q")
 class AuthStore:
     """Users, roles and the auth revision, loaded from the storage engine.
 
-    The state changes only when a log entry is applied. The methods return an error as a value instead of raising it,
-    and None on success.
+    The state changes only when a log entry is applied. Errors are returned, not raised.
     """
 
     __slots__ = ("_engine", "_readable", "_writable", "is_enabled", "revision", "roles", "users")

@@ -32,7 +32,7 @@ class TokenOptions:
 
 
 def parse_token_options(text: str) -> TokenOptions:
-    """Parses `--auth-token`. Raises TokenOptionsError. An unknown option is not an error, and neither is it in etcd."""
+    """Parses the value of `--auth-token`, ignoring unknown options as etcd does. Raises TokenOptionsError."""
     kind, *parts = text.split(",")
     options: dict[str, str] = {}
     for part in parts:

@@ -1,13 +1,13 @@
 """etcd's simple tokens: random strings that identify a logged-in user.
 
-    token: 16 letters | '.' | Raft index of the entry that assigned it
+    token: 16 letters | '.' | Raft log index of the login
 
-Tokens are assigned through the log, so every member knows them, but they are kept only in memory. A token expires one
-TTL after its last use. Source: etcd server/auth/simple_token.go, docs/etcd-api.md#users.
+Each login is a Raft log entry, so every member knows the token. Tokens are kept only in memory, and expire one TTL
+after their last use. Source: etcd server/auth/simple_token.go, docs/etcd-api.md#users.
 
 Invariants:
-1. At most TOKENS_MAX tokens are kept. Beyond that, the least recently used one is evicted before it expires.
-2. Tokens are ordered by their last use, and hence by deadline.
+1. At most TOKENS_MAX tokens are kept. Beyond that, the least recently used token is evicted.
+2. Tokens are ordered by their last use, and hence by expiry time.
 """
 
 from typing import Final, final

@@ -1,8 +1,11 @@
-"""Backups in etcd's snapshot format: exporting, inspecting and restoring them.
+"""Backups in etcd's snapshot format. etcd's tools can read these backups, and etcd's snapshots can be restored here.
 
-`export` writes a bbolt file, `status` summarizes such a file, and `restore` builds a data directory from such a file.
-The code does blocking I/O, so it runs in threads or in command line tools. The package may import `member` and
-everything below it.
+- `export`: the writer of snapshot files.
+- `status`: the summary of a snapshot file.
+- `restore`: the creation of a data directory from a snapshot file.
+- `snapshot_file`: file locking and checksum verification.
+- `schema`: etcd's metadata in a snapshot file.
 
-etcd's tools accept our snapshots, and we accept etcd's. Values are streamed, never held all at once.
+The code does blocking I/O, so it runs in threads or in command line tools. It streams the data instead of loading it
+all into memory. The package may import `etcdcore.member` and the lower layers listed in pyproject.toml.
 """

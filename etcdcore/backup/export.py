@@ -26,11 +26,7 @@ from etcdcore.storage.space import RESERVE_BYTES_MAX
 
 PAGE_RECORDS: Final = 128
 PAUSE_S_MIN: Final = 0.0005
-"""The shortest pause of the export thread after a batch of records.
-
-Usually the thread pauses for as long as the batch took, which leaves the GIL to the event loop at least half of the
-time. The event loop never waits for more than one batch.
-"""
+"""The shortest time for which the export thread sleeps after each batch of records, to release the GIL."""
 _SPACE_CHECK_PAGES: Final = 64
 
 
@@ -44,7 +40,10 @@ class ExportCancelled(ExportFailed):
 
 @final
 class Export:
-    """Writes one snapshot file. Call `run` on a thread. `cancel` stops `run` before the next batch of records."""
+    """One export of the store into a snapshot file.
+
+    Call `run` on a background thread. A call of `cancel` stops the export before the next batch of records.
+    """
 
     __slots__ = ("_conf_state", "_index", "_is_cancelled", "_output", "_reserve_bytes", "_term", "_view")
 
@@ -114,6 +113,8 @@ class Export:
             yield from page
             start = page[-1][0] + b"\0"
             pages += 1
+            # Sleeping for as long as the batch took leaves the GIL to the event loop at least half of the time.
+            # The event loop never waits for more than one batch.
             time.sleep(max(PAUSE_S_MIN, time.perf_counter() - began))
 
     def _check_space(self) -> None:

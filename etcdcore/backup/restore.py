@@ -1,15 +1,13 @@
 """Builds a data directory from a snapshot or from etcd's db file, like `etcdutl snapshot restore`.
 
-Keys with all their revisions, leases, alarms, users and roles are copied unchanged. The membership is not copied. The
-directory belongs to an initial member of a new cluster, with new ids, and its Raft log starts after a snapshot. Members
-that are restored from the same snapshot have the same state.
-
-    <data-dir>/restoring/member/... -> renamed to <data-dir>/member when everything is durable
+Keys with all their revisions, leases, alarms, users and roles are copied unchanged, so members that are restored from
+the same file have the same state. The membership is not copied: the restored members form a new cluster, with new ids
+and an empty Raft log.
 
 Invariants:
-1. An incomplete restore is never used. The directory `member` appears atomically, and a server refuses a data directory
-   that has `restoring` but no `member`.
-2. No record is copied before the snapshot's digest and all its pages have been verified.
+1. An incomplete restore is never used. The files are written under `<data-dir>/restoring`, and moved atomically to
+   `<data-dir>/member` once they are durable. A server refuses to start if only `restoring` exists.
+2. The snapshot's checksum and all its pages are verified before any record is copied.
 """
 
 import shutil
@@ -204,9 +202,9 @@ def _start_log(parts: DataDir, meta: SnapshotMeta, metadata: bytes) -> None:
 
 
 class _Copy:
-    """Copies the buckets of a snapshot file into the tables of a new storage engine.
+    """The destination of a restore: a new storage engine that is filled with the records of a snapshot file.
 
-    The copy commits in batches. That is safe because no server uses the directory before the restore has renamed it.
+    The records are committed in batches. A partial copy is harmless, because no server opens an unfinished restore.
     """
 
     def __init__(self, engine: Engine) -> None:
@@ -250,14 +248,15 @@ class _Copy:
             self.record_count += 1
 
     def bump(self, amount: int) -> int:
-        """Adds `amount` to the revision and marks all history as compacted, like etcdutl's `--bump-revision`.
+        """Adds `amount` to the store's revision and returns the new revision, like etcdutl's `--bump-revision`.
 
-        Clients then do not see the revision decrease after a restore. The new revision is stored as an empty record,
-        which no request can read. Returns the new revision.
+        This keeps clients from seeing the revision decrease after a restore. All older revisions are marked as
+        compacted.
         """
         revision = self.revision + amount
         if revision > REVISION_MAX:
             raise SnapshotRefused(f"--bump-revision {amount} added to revision {self.revision} exceeds the maximum")
+        # An empty record stores the new revision. No request can read this record.
         self.put(KEY, record_key(revision, 0), b"")
         self.put(META, SCHEDULED, record_key(revision, 0))
         self.record_count += 1

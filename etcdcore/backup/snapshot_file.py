@@ -1,6 +1,7 @@
-"""Opens and verifies snapshot files. A snapshot is a bbolt file, followed by its SHA-256 if a server streamed it.
+"""Opens and verifies etcd snapshot files.
 
-The size reveals whether the digest is present: pages are multiples of 512 bytes, and the digest adds 32.
+A snapshot is a bbolt file. One that was downloaded from a server ends with a SHA-256 checksum. The file size shows
+whether the checksum is present: bbolt pages are multiples of 512 bytes, and the checksum adds 32 bytes.
 """
 
 import fcntl

@@ -1,6 +1,9 @@
-"""Reads and writes the file format (version 2) of bbolt, etcd's storage engine. Snapshots use this format.
+"""Reads and writes files of bbolt (format version 2), etcd's storage engine. etcd's snapshots are such files.
 
-`layout` describes the pages, `reader` reads any such file, and `writer` writes one from sorted pairs. The package
-imports nothing else from etcdcore, and uses only the file objects that the caller passes in. Any damage raises
-BboltCorrupt, in time and memory bounded by the size of the file.
+- `layout`: the page format.
+- `reader`: a reader for any bbolt file.
+- `writer`: a writer that takes sorted key-value pairs.
+
+Reading a damaged file raises BboltCorrupt, and takes time and memory bounded by the file's size. The package opens no
+files itself, and imports nothing else from etcdcore.
 """

@@ -30,7 +30,7 @@ BUCKET: Final = 0x01
 NO_FREELIST: Final = (1 << 64) - 1
 """The value of the meta page's freelist field if the file stores no freelist. Every unreachable page is then free."""
 COUNT_OVERFLOWS: Final = 0xFFFF
-"""In the 16-bit count field of a freelist page, this value means that the real count follows the page header."""
+"""A marker in a freelist page's 16-bit count field: the real count is too large and follows the page header."""
 
 PAGE_HEADER: Final = Struct("<QHHI")
 META_BODY: Final = Struct("<IIIIQQQQQQ")

@@ -1,10 +1,10 @@
 """Reads an untrusted bbolt file.
 
 Invariants:
-1. One pass reads each page at most once, so a cycle or a page with two parents is detected immediately.
-2. A pass takes time linear in the file size. It holds one bit for each page, plus the pages on the path from the root,
-   each of at most PAGE_SPAN_BYTES_MAX.
-3. Keys are returned in ascending order and within the bounds set by their branches, so none is returned twice.
+1. A traversal of the file reads each page at most once. A cycle or a page with two parents is detected immediately.
+2. A traversal takes time linear in the file size. It keeps in memory only a bitmap of the visited pages, and the pages
+   from the root to the current leaf. PAGE_SPAN_BYTES_MAX limits the size of each page.
+3. Keys are returned in ascending order, and never twice. Each key lies in the key range that its parent page gives.
 """
 
 from abc import ABC, abstractmethod
@@ -32,9 +32,9 @@ from etcdcore.bbolt.layout import (
 )
 
 PAGE_SPAN_BYTES_MAX: Final = 1 << 28
-"""The size limit for reading one leaf page together with its overflow pages.
+"""The maximum size of one page, including its overflow pages. A larger page is treated as corrupt.
 
-The limit is high because a leaf may hold several values of up to 1.5 MiB each.
+The limit is high because a leaf page may hold several values of up to 1.5 MiB each.
 """
 DEPTH_MAX: Final = 64
 """The depth limit of a tree. Each branch has at least two children, so a deeper tree would not fit on any disk."""

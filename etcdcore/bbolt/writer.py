@@ -1,13 +1,14 @@
-"""Writes a bbolt file in one pass from sorted pairs.
+"""Writes a bbolt file in one pass from sorted key-value pairs.
 
-Pages are numbered as they are written. A leaf or branch is written when it is full, and the meta pages come last. Only
-two pages for each level of the tree are in memory, however many pairs there are.
+Each leaf or branch page is appended to the file once it is full. Only two pages for each level of the B+ tree are in
+memory, however many pairs there are.
 
-Example with three pairs in each page: pairs 1-3 are page 3, 4-6 page 4, 7-9 page 5, and the branch [3 4 5] is page 6.
+Example: if a leaf holds three pairs, nine pairs fill the leaf pages 3, 4 and 5. Their parent follows as page 6.
 
 Invariants:
-1. All pages but the meta pages are written once and in order, so the output needs a single seek, at the end.
-2. Every page is reachable, or is the empty freelist. A branch has at least two children.
+1. Pages are written once and in order. Only the meta pages, which are written last, need a seek.
+2. Every page is reachable from the root, apart from the meta pages and the empty freelist. A branch page has at least
+   two children.
 """
 
 from collections.abc import Iterable
@@ -32,7 +33,7 @@ KEY_BYTES_MAX: Final = 32768
 VALUE_BYTES_MAX: Final = (1 << 31) - 2
 """The largest value that bbolt allows."""
 _INLINE_PARTS: Final = 4
-"""As in bbolt, a bucket that fits into a quarter of a page is stored inline in its parent."""
+"""The page size divided by this number is the largest bucket that is stored inline in its parent, as in bbolt."""
 _FREELIST_PAGE: Final = 2
 _BUCKETS_MAX: Final = 1024
 """The most buckets in one file. The list of buckets stays in memory until the file is finished. etcd has about ten."""
@@ -193,10 +194,11 @@ class _Tree:
 
 @final
 class _Branch:
-    """Groups the pages of one B+ tree level under parent (branch) pages.
+    """The branch pages of one B+ tree level that are not written yet: the page being filled, and the full page before
+    it.
 
-    A branch page needs at least two children. So a full branch page is held back until the next branch page is full
-    too. If the level ends with a single leftover child, that child is added to the page that was held back.
+    The full page is kept because a branch page needs at least two children. If the level's last page has only one
+    child, the two pages are merged.
     """
 
     __slots__ = ("_children", "_held", "_used")

@@ -1,11 +1,9 @@
-"""Decides how a member without data enters a cluster: by forming a new cluster, or by joining a running one.
+"""The first start of a member without data, which either forms a new cluster or joins a running one.
 
-There are three ways, each with its own module:
+- `static`: bootstrap from etcd's `--initial-cluster` flags.
+- `discovery`: bootstrap through etcd's v3 discovery.
+- `join`: bootstrap from a configured list of all members, with automatic detection of a running cluster.
 
-- `static` follows etcd's `--initial-cluster` flags.
-- `discovery` follows etcd's v3 discovery.
-- `join` starts from a configured list of all members by name (the roster). It finds out by itself whether the cluster
-  is new or already running. The remaining modules support `join`.
-
-May import client, transport, member and the layers below them.
+The other modules are parts of `join`. The package may import `client`, `transport`, `member` and the lower layers
+listed in pyproject.toml.
 """

@@ -5,11 +5,10 @@ A member that has run before and lost its data gets a new id. The cluster replac
     remove the old id -> add a member with the same URLs and role -> publish the member's name
 
 Invariants:
-1. Before an id is assigned, the cluster calls the peer URL stored for that id, and the requesting process must answer.
-   This proves that no old process still runs there. It also keeps out a misconfigured server of another cluster.
+1. An id is assigned only to the process that answers a request to that id's peer URL. This proves that no old process
+   still runs at that URL, and keeps out a misconfigured server of another cluster.
 2. The id of a member that has run before is never assigned again, because that member's votes and log are lost.
-3. A step that has already taken effect is skipped, so any member can finish a replacement that another member has
-   begun.
+3. Completed steps are skipped, so any member can finish an interrupted replacement.
 """
 
 import asyncio
@@ -31,7 +30,7 @@ _log = get_logger()
 
 @final
 class Admission:
-    """Runs on a member of a running cluster, and answers joining members' requests for a member id."""
+    """The handler with which a running member answers a joining member's request for a member id."""
 
     def __init__(self, member: Member, roster: Roster, dialer: Dialer) -> None:
         self._member: Final = member

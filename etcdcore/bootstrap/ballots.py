@@ -52,7 +52,8 @@ class Voter:
     ) -> InitialMembers:
         """Runs one Paxos ballot and returns the chosen member list, or () if the ballot reached no majority.
 
-        `poll` sends a request to all reachable voters and returns their replies.
+        `wanted` is the list to propose, unless a voter has already accepted another list. `nonce` identifies this
+        process. The callback `poll` sends a request to all reachable voters and returns their replies.
         """
         self._round = max(self._round, self._vote.promised[0]) + 1
         ballot = (self._round, nonce)

@@ -35,7 +35,7 @@ _log = get_logger()
 
 PREFIX: Final = "/_etcd/registry"
 DOUBLINGS_MAX: Final = 8
-"""The pause between retries doubles from 2 s up to 256 s, as in etcd. Retries continue until the server is stopped."""
+"""The exponent of the longest pause between retries of a discovery request: 2**8 = 256 seconds, as in etcd."""
 WAIT_PAUSE_S: Final = 0.5
 """The interval at which the list of registered members is polled."""
 _SIZE_MAX: Final = (1 << 63) - 1
@@ -134,6 +134,7 @@ class _Registration:
                     return await call(client)
             except EtcdError as error:
                 self._log.warning("no answer from discovery service", reason=step, error=str(error))
+            # Retries continue until the server is stopped.
             retries += 1
             pause_s = 1 << min(retries, DOUBLINGS_MAX)
             self._log.warning("discovery request will be retried", reason=step, backoff=f"{pause_s}s")
@@ -167,7 +168,10 @@ class _Registration:
 
 
 class _Connector:
-    """Creates clients of the discovery cluster. Raises OSError if a TLS file cannot be read."""
+    """A factory for clients of the etcd cluster that serves discovery.
+
+    The constructor raises OSError if a TLS file cannot be read.
+    """
 
     def __init__(self, asked: DiscoveryConfig) -> None:
         self._asked: Final = asked

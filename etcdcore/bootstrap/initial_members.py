@@ -34,7 +34,10 @@ class _EmptyVoter:
 
 @final
 class ClusterFormation(HttpHandler):
-    """Forms a new cluster with the other members that have no data, and answers their HTTP requests."""
+    """This member's part in forming a new cluster with the other members that have no data.
+
+    The object sends HTTP requests to those members to agree on the member list, and also answers their requests.
+    """
 
     def __init__(self, roster: Roster, token: str, dialer: Dialer, may_bootstrap: bool) -> None:
         self.nonce: Final = secrets.token_hex(16)

@@ -11,10 +11,10 @@ The member asks its peers whether the cluster is running, and then acts as follo
 Meanwhile the member listens on its peer port, but takes no part in Raft.
 
 Invariants:
-1. A member never forms a cluster without a majority, nor after it has seen the cluster running.
+1. A member forms a cluster only with a majority, and only if it has never seen the cluster running.
 2. A member never takes an id that any peer has reported as used before.
-3. A member sends no request before it has locked its data directory and found the directory empty, because a request
-   can remove the member's old id permanently.
+3. Before its first request, a member locks its data directory and checks that the directory is empty. This matters
+   because a request for a new id removes the member's old id permanently.
 """
 
 import asyncio
@@ -76,10 +76,10 @@ def roster_of(config: ServerConfig, learners: frozenset[str], is_own_url_guessed
 
 
 async def find_place(config: ServerConfig, roster: Roster) -> MemberConfig:
-    """Returns the settings with which to open this member.
+    """Returns the configuration with which this member starts.
 
-    If the member has no data yet, this first waits until the member has formed or joined a cluster. Raises ConfigError,
-    OSError or StorageError.
+    If the member has no data yet, this function first waits until the member has formed or joined a cluster. Raises
+    ConfigError, OSError or StorageError.
     """
     if has_log(config) or not roster.others:
         return config.member()
@@ -118,7 +118,10 @@ async def _listen_and_wait(config: ServerConfig, roster: Roster) -> MemberConfig
 
 @final
 class _NoRaft:
-    """Closes incoming Raft connections while this member has not joined the cluster yet. The peers will reconnect."""
+    """The handler for incoming Raft connections until this member has joined the cluster.
+
+    It closes every connection, and the peers reconnect later.
+    """
 
     @property
     def preface(self) -> bytes:
