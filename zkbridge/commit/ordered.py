@@ -14,12 +14,12 @@ requests are planned again (docs/design.md#writes-in-flight).
     in flight: p4 p5 p6     p4 is applied
                             p5 is refused, because its session is gone, and puts the fence key
                             p6 is refused, because the fence key has changed
-                            the overlay is cleared; the requests of p5 and p6 get `refused`, then `plan_again`
+                            the overlay is cleared; the requests of p5 and p6 are notified and planned again
 
-Replies that need no write. An error or a multi of checks waits for the newest plan in flight. If that plan is refused,
-the reply was computed from a state that never existed, and is computed again. In an ensemble, if no plan is in flight,
-the reply waits for an empty transaction. This keeps a partitioned leader, which cannot know that it has been replaced,
-from replying with stale data.
+Replies that need no write. An error reply, or the reply to a multi that only checks versions, is delayed until the
+newest plan in flight has a result. If that plan is refused, the reply was computed from a state that never existed, and
+is computed again. In an ensemble, if no plan is in flight, the reply waits for an empty transaction. This keeps a
+partitioned leader, which cannot know that it has been replaced, from replying with stale data.
 
 Unplanned changes. The overlay does not show an etcd client's write to the tree's keys, or the revocation of an open
 session's lease. A plan applied after such a change could, for example, set a znode that no longer exists. So the
@@ -89,10 +89,7 @@ class OrderedCommitter(Committer):
         self._refused: list[Plan] = []
         self._is_overlay_invalid = False
         self._needs_marker = False
-        """True while an empty transaction still has to be submitted, to find out when an outside change is applied.
-
-        An outside change is an etcd client's write or a lease revocation.
-        """
+        """True if an etcd client's write or a lease revocation has been submitted, but no `_marker` after it yet."""
         self._marker: Plan | None = None
         """The empty transaction that was submitted after an etcd client's write or a lease revocation, or None.
 
@@ -183,7 +180,7 @@ class OrderedCommitter(Committer):
             self._backend.submit(fence, plan.session_key, plan.puts, plan.deletes, plan, note)
 
     def add_waiter(self, write: PendingWrite) -> None:
-        """Makes the callback `write` receive the result of the newest write in flight. A write must be in flight."""
+        """Registers `write` to be notified of the outcome of the newest transaction in flight, which must exist."""
         newest = self._in_flight[-1]
         waiters = newest.waiters
         if waiters is None:
@@ -250,9 +247,9 @@ class OrderedCommitter(Committer):
         _plan_again(refused)
 
     def _reset_overlay(self) -> list[Plan]:
-        """Discards all uncommitted changes to the tree, once no write is in flight (invariant 2).
+        """Discards all uncommitted changes to the tree. No write may be in flight (invariant 2).
 
-        Reports `refused` to the requests of the rejected writes, and returns those writes for the caller to retry.
+        Notifies the requests whose writes the store rejected, and returns those writes for the caller to retry.
         """
         self._overlay.clear()
         self._is_overlay_invalid = False

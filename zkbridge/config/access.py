@@ -37,7 +37,7 @@ def available_schemes(has_digest: bool, has_x509: bool, has_sasl: bool) -> froze
 
 
 def enforced_schemes(sources: Sources, has_x509: bool, has_sasl: bool) -> frozenset[str]:
-    """Returns the authentication schemes of which every client must use at least one. Empty allows anonymous clients.
+    """Returns the required authentication schemes. A client must use one of them, unless the set is empty.
 
     Adds an error to `sources` if a required scheme is not enabled. Source: ZooKeeper AuthenticationHelper.
     """

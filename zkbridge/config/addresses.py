@@ -28,9 +28,9 @@ def flag_address(sources: Sources, setting: Text, example_port: int) -> tuple[st
 
 
 def every_interface(host: str) -> str:
-    """Maps the wildcard addresses 0.0.0.0 and :: to "", and returns any other host unchanged.
+    """Returns "" for the wildcard addresses 0.0.0.0 and ::, and any other host unchanged.
 
-    In Java, either wildcard listens on both IPv4 and IPv6. In Python only "" does, and a wildcard serves one family.
+    A Java server listens on both IPv4 and IPv6 with either wildcard. Python does so only with the host "".
     """
     return "" if host in ("0.0.0.0", "::", "[::]") else host
 

@@ -30,8 +30,9 @@ def settings_of(
 ) -> EnsembleSettings:
     """Builds the cluster settings of the etcd member that is embedded in this server.
 
-    The arguments replace etcd's flags --name, --initial-cluster, --initial-advertise-peer-urls and --listen-peer-urls.
-    `learners` names the non-voting members. All other values are read from the command-line flags.
+    `name`, `cluster`, `advertised` and `listened` are the values for etcd's --name, --initial-cluster,
+    --initial-advertise-peer-urls and --listen-peer-urls. `learners` names the non-voting members. All other values come
+    from `sources`.
     """
     return EnsembleSettings(
         name=name,

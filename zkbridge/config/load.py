@@ -160,6 +160,7 @@ def _check_store(config: Config, sources: Sources) -> None:
     path = sources.path
     if not sources.boolean(settings.DATADIR_AUTOCREATE) and not config.data_dir.is_dir():
         sources.errors.append(f"{path}: datadir.autocreate: false, and {config.data_dir} does not exist; create it")
+    # ZooKeeper would start in this case, but it would not serve clients.
     if not sources.boolean(settings.DB_AUTOCREATE) and not _has_data(config.data_dir):
         sources.errors.append(
             f"{path}: db.autocreate: false, and {config.data_dir} holds no data; if this is a new server, "
@@ -168,10 +169,9 @@ def _check_store(config: Config, sources: Sources) -> None:
 
 
 def _has_data(data_dir: Path) -> bool:
-    """Returns True if the directory holds etcd data, or the marker file `initialize` that permits an empty start.
+    """Returns True if the directory holds etcd data, or a file `initialize`, which permits a start without data.
 
-    With `db.autocreate=false`, this server refuses to start if the result is False. ZooKeeper would start, but serve no
-    client. ZooKeeper also deletes the marker file, which this server does not.
+    Unlike ZooKeeper, this server never deletes `initialize`.
     """
     return (data_dir / "member").exists() or (data_dir / "initialize").exists()
 

@@ -1,7 +1,7 @@
-"""`Config`, the validated configuration of a server.
+"""Defines `Config`, the validated configuration of a server.
 
-A field whose default is `from_setting(X)` receives the configured value of the setting X. The module `config.load`
-computes all other fields.
+`load_config` fills a field declared as `from_setting(X)` with the value of the setting X, and computes the other
+fields.
 """
 
 from dataclasses import dataclass
@@ -49,9 +49,9 @@ class Config:
     log_level: str = from_setting(settings.LOG_LEVEL)
     prefix: str = from_setting(settings.PREFIX)
     server_id: int = settings.SERVER_ID.default
-    """The top byte of the session ids that this server creates.
+    """The server id, which is used as the top byte of the session ids that this server creates.
 
-    In an ensemble without server.N lines the field is 0, and the byte is derived from the etcd member id instead.
+    It is 0 in an ensemble without server.N lines. The server then derives that byte from its etcd member id.
     """
     tick_time_ms: int = from_setting(settings.TICK_TIME)
     min_session_timeout_ms: int = SESSION_TIMEOUT_MIN_TICKS * settings.TICK_TIME.default
@@ -73,7 +73,7 @@ class Config:
     digest_algorithm: str = from_setting(settings.DIGEST_ALGORITHM)
     skip_acl: bool = from_setting(settings.SKIP_ACL)
     enforced_schemes: frozenset[str] = frozenset()
-    """The authentication schemes of which every client must use at least one. Empty allows anonymous clients."""
+    """The required authentication schemes. A client must use one of them, unless the set is empty."""
     ensemble_names: frozenset[str] | None = None
     """The ensemble names that a client may send with addAuth in the scheme `ensemble`.
 

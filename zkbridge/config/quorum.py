@@ -188,8 +188,8 @@ def _ensemble(
 def _listen_urls(own: ServerLine, addresses: Mapping[str, str], scheme: str) -> tuple[str, ...]:
     """Returns the etcd peer URLs on which this server listens, one for each address in its server.N line `own`.
 
-    `addresses` maps each host name to its IP address, or to "" if the name has not resolved yet. In that case the URL
-    contains the name, and cannot be listened on until the name is replaced by an address.
+    `addresses` maps each host name to its IP address, or to "" if the name has not resolved yet. The URL of an
+    unresolved host is only a placeholder that contains the name.
     """
     return tuple(dict.fromkeys(peer_url(addresses[host] or host, port, scheme) for host, port, _ in own.addresses))
 
@@ -197,10 +197,7 @@ def _listen_urls(own: ServerLine, addresses: Mapping[str, str], scheme: str) -> 
 def wait_own_addresses(peer: QuorumPeer, ensemble: EnsembleSettings) -> EnsembleSettings:
     """Waits until this server's host names resolve, and returns `ensemble` with the resolved addresses to listen on.
 
-    The wait is needed because DNS can lag after a Kubernetes pod starts. After RESOLVE_TIMEOUT_S it raises ConfigError.
-    The server does not fall back to all interfaces, because that would expose the quorum port to other networks.
-
-    ZooKeeper retries three times and then exits (QuorumCnxManager.Listener).
+    DNS can lag after a Kubernetes pod starts. Raises ConfigError if a name has not resolved after RESOLVE_TIMEOUT_S.
     """
     deadline = time.monotonic() + RESOLVE_TIMEOUT_S
     while True:
@@ -210,6 +207,8 @@ def wait_own_addresses(peer: QuorumPeer, ensemble: EnsembleSettings) -> Ensemble
             scheme = ensemble.listen_peer_urls[0].partition(":")[0]
             return replace(ensemble, listen_peer_urls=_listen_urls(peer.line, addresses, scheme))
         if time.monotonic() >= deadline:
+            # Falling back to all interfaces would expose the quorum port to other networks.
+            # ZooKeeper exits too, after three retries (QuorumCnxManager.Listener).
             raise ConfigError(
                 f"server.{peer.line.server_id}: this server's name {unresolved[0]} has not resolved in "
                 f"{RESOLVE_TIMEOUT_S:g} s; correct it, or set quorumListenOnAllIPs=true to listen on all interfaces"
@@ -225,15 +224,15 @@ def _is_wildcard(host: str) -> bool:
 
 
 def _dialed(host: str, is_own: bool) -> str:
-    """Returns the host to put into a member's peer URL, given the host in the member's server.N line.
+    """Returns the host for a member's peer URL: the host in its server.N line, unless that is a wildcard like 0.0.0.0.
 
-    The host is returned unchanged unless it is a wildcard such as 0.0.0.0, which identifies no machine. A wildcard in
-    another server's line becomes the loopback address. A wildcard in this server's own line (`is_own`) becomes the
-    machine's host name. That name serves until this server learns its real address from another member.
+    A wildcard in another server's line is replaced by the loopback address. A wildcard in this server's own line
+    (`is_own`) is replaced by this machine's host name.
     """
     if not _is_wildcard(host):
         return host
     if is_own:
+        # The server uses this name only until it learns its real address from another member.
         return socket.gethostname().lower()
     return "::1" if ":" in host else "127.0.0.1"
 

@@ -63,7 +63,7 @@ def check_restrictions(sources: Sources, asked: Sequence[AskedRestriction], expo
 
 
 def _flag_faults(sources: Sources, exposure: Exposure) -> Iterator[str]:
-    """Yields an error for each flag that demands TLS certificates on a port where the server would not ask for any."""
+    """Yields an error message if a flag requires clients or peers to present TLS certificates, but has no effect."""
     if not exposure.has_tls and (sources.flag(CLIENT_AUTH) or "").lower() == "need":
         yield "--client-auth need: no port uses TLS; give --secure-client-addr, or remove the flag"
     ensemble = exposure.ensemble
@@ -127,10 +127,10 @@ def _quorum_faults(settings: Mapping[str, str], ensemble: EnsembleSettings | Non
 
 
 def _holds(asked: AskedRestriction, exposure: Exposure) -> bool:
-    """Returns True if the server would enforce the access restriction that an environment variable requests.
+    """Returns True if the server already enforces the access restriction in a container image's environment variable.
 
-    The variable belongs to a ZooKeeper container image, and the zoo.cfg does not set the equivalent key. The
-    restriction may hold anyway. For example, a limit on the AdminServer's address holds if the AdminServer is disabled.
+    For example, a restriction of the AdminServer's address is enforced if the AdminServer is disabled. This is called
+    only if the zoo.cfg lacks the key that is equivalent to the variable.
     """
     name, value = asked.key, asked.value
     key = find_key(name)

@@ -28,7 +28,7 @@ class SaslSettings:
 
 
 def jaas_path(text: str) -> str:
-    """Returns the path of a JAAS file without the prefixes that Java allows: `=` (use no other file) and `file:`."""
+    """Returns the path of a JAAS file without a leading `=` or `file:`, both of which Java allows."""
     return text.removeprefix("=").removeprefix("file:")
 
 
@@ -42,9 +42,9 @@ def sasl_settings(sources: Sources) -> SaslSettings | None:
 
 
 def unused_sasl_keys_note(keys: Iterable[str]) -> str:
-    """Returns a log message that lists the SASL-related zoo.cfg keys among `keys`, or "" if there are none.
+    """Returns a log message saying that the SASL keys among `keys` have no effect, because there is no JAAS file.
 
-    It is for a server without a JAAS file, on which these keys have no effect.
+    Returns "" if there are no such keys.
     """
     found = [key for key in keys if key.startswith(_SASL_PREFIXES)]
     reason = f"SASL is disabled, because {settings.JAAS_CONFIG.key} is not set"

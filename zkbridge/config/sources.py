@@ -37,10 +37,7 @@ class Sources:
         self.warnings: Final[list[str]] = [f"{path}: {warning}" for warning in (zoo_cfg.warnings if zoo_cfg else ())]
 
     def field_values(self, cls: type) -> dict[str, Any]:
-        """Returns constructor arguments for the dataclass `cls`: the configured value of each field that has a setting.
-
-        Such a field is declared as `name: T = from_setting(SETTING)`.
-        """
+        """Returns {field name: configured value} for the fields of the dataclass `cls` that use `from_setting`."""
         return {name: self._read(setting) for name, setting in settings_of_fields(cls).items()}
 
     def flag(self, setting: Setting[Any]) -> str | None:

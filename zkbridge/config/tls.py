@@ -44,7 +44,7 @@ class TlsSettings:
     host: str = ""
     """The address on which the dedicated TLS port listens; empty for all interfaces."""
     port: int | None = None
-    """The TLS-only client port. If None, the regular client port accepts both TLS and plaintext (`is_mixed`)."""
+    """The client port that accepts only TLS; None if TLS clients share the plaintext client port."""
     is_mixed: bool = from_setting(settings.PORT_UNIFICATION)
     client_auth: str = from_setting(settings.CLIENT_AUTH)
     protocols: tuple[str, ...] = TLS_PROTOCOLS
@@ -95,9 +95,9 @@ def tls_settings(sources: Sources) -> TlsSettings | None:
 
 
 def unused_tls_keys_note(keys: Iterable[str]) -> str:
-    """Returns a log message that lists the TLS-related zoo.cfg keys among `keys`, or "" if there are none.
+    """Returns a log message saying that the TLS keys among `keys` have no effect, because no port uses TLS.
 
-    It is for a server without a TLS port, on which these keys have no effect.
+    Returns "" if there are no such keys.
     """
     found = [key for key in keys if key.startswith(_TLS_PREFIXES) and not key.startswith(_NEVER_USED_PREFIXES)]
     if not found:

@@ -39,9 +39,9 @@ HAS_NO_EFFECT: Final = "has no effect"
 """The phrase by which `config check` recognizes a warning about an ignored line."""
 _UNKNOWN: Final = "this key is unknown and is ignored"
 _SUGGESTION_LINES_MAX: Final = 500
-"""Only unknown keys up to this line number get a spelling suggestion.
+"""The number of lines at the start of a zoo.cfg in which an unknown key gets a "did you mean" suggestion.
 
-A suggestion takes milliseconds, and a longer file is rarely a zoo.cfg.
+The limit saves time on a huge file, which is rarely a real zoo.cfg: each suggestion takes milliseconds.
 """
 _EMPTY_IS_UNSET: Final = ("ssl.", "authProvider", "admin.")
 """Prefixes of the keys whose empty value ZooKeeper treats as absent. For other keys an empty value has a meaning."""
@@ -64,7 +64,8 @@ class Entry:
     warning: str = ""
     """A warning to log at startup, or "". The message does not repeat the key."""
     shown_key: str = ""
-    """The key for display. It is masked if it may be a password that has slipped onto a line of its own."""
+    """The key for display. It is masked if it may really be a password that follows a stray line break.
+    """
     origin: str = ""
     """The environment variable and script that set this system property; empty for a zoo.cfg line."""
 
@@ -77,9 +78,9 @@ class Entry:
 
     @property
     def is_zookeepers_form(self) -> bool:
-        """True if ZooKeeper itself would honor this entry, which depends on the presence of the prefix `zookeeper.`.
+        """True if the key is spelled as ZooKeeper requires, with or without the prefix `zookeeper.`.
 
-        For example, ZooKeeper reads `skipACL` in a zoo.cfg, but `zookeeper.skipACL` as a system property. zkbridge
+        For example, ZooKeeper requires `skipACL` in a zoo.cfg, but `zookeeper.skipACL` in a system property. zkbridge
         accepts both spellings from both sources.
         """
         is_bare = self.key is not None and self.key.is_bare
@@ -104,7 +105,7 @@ class ZooCfg:
     entries: tuple[Entry, ...] = ()
     """All parsed settings: the JVM system properties in the JVM's order, then the zoo.cfg lines in file order."""
     winners: dict[str, Entry] = field(default_factory=dict)
-    """For each key, the zoo.cfg line or JVM system property that takes effect if the key is set more than once."""
+    """Maps each key to the zoo.cfg line or JVM system property that determines the key's value."""
     shown_text: str | None = ""
     """The file's text with its secrets masked; None if there are only system properties and no file."""
     launch_refusals: tuple[str, ...] = ()
@@ -229,8 +230,8 @@ def is_off(value: str) -> bool:
 def entry_of(one: Property, *, is_key_shown: bool) -> Entry:
     """Validates one zoo.cfg line or system property.
 
-    A password that has slipped onto a line of its own is parsed as a key. The caller passes `is_key_shown=False` if it
-    suspects this. Messages then mask the key, unless it is a known key or resembles one.
+    Pass `is_key_shown=False` if the key may really be a password, such as one after a stray line break. Messages then
+    mask the key, unless it is a known key or resembles one.
     """
     written = one.key.strip()
     name = written.removeprefix(PREFIX)
@@ -286,7 +287,7 @@ def _fault(key: ZooKey, value: str) -> str:
 
 
 def _fallback(key: ZooKey, value: str) -> str:
-    """Returns a warning for a malformed value that ZooKeeper silently treats as the default or false, else ""."""
+    """Returns a warning if a malformed `value` counts as the default or as false, and "" otherwise."""
     match key.kind:
         case Kind.PROPERTY_INT if key.outcome is Outcome.WORKS and read_number(key.kind, value) is None:
             return f"{value!r} is not a whole number, so the default applies, as in ZooKeeper"

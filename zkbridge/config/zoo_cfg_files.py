@@ -17,7 +17,7 @@ __all__ = ["read_my_id", "read_zoo_cfg_file"]
 def read_zoo_cfg_file(path: str) -> ZooCfg:
     """Reads a zoo.cfg and, if it sets dynamicConfigFile, that file too. Raises ConfigError.
 
-    ZooKeeper moves the server.N lines from the zoo.cfg to the dynamic file. This server never writes to either file.
+    Unlike ZooKeeper, this server never rewrites either file.
     """
     zoo_cfg = _read_file(path, read_zoo_cfg)
     dynamic_path = zoo_cfg.settings.get("dynamicConfigFile", "")

@@ -1,13 +1,15 @@
 """A codec for jute, ZooKeeper's serialization format, with a typed class for every record of the client protocol.
 
-- `records` has one class per record. `generate` writes it from `proto/zookeeper.jute`, which `schema` parses.
-- `multi` has the hand-written records of multi and multiRead.
-- `wire` encodes the primitive types, and `frames` splits a byte stream into length-prefixed frames.
+- `records`: one class for each record, generated from `proto/zookeeper.jute`.
+- `schema`, `generate`: the parser of that file, and the code generator.
+- `multi`: the hand-written records of multi and multiRead.
+- `wire`: the encoding of the primitive types.
+- `frames`: the splitting of a byte stream into length-prefixed frames.
 
-The package is pure and usable on its own. Of zkbridge it imports only `opcodes`.
+The package does no I/O and is usable on its own. Its only import from the rest of zkbridge is `opcodes`.
 
 Invariants:
-1. Decoding any bytes returns a record or raises JuteError. It never allocates more than the frame's size warrants.
+1. Decoding any bytes returns a record or raises JuteError. Its memory use is bounded by the size of the input.
 2. Decoding an encoded record gives an equal record. Encoding a value that does not fit its wire type raises JuteError.
 3. `records.py` is the unedited output of `python -m zkbridge.jute.generate`.
 4. Records are immutable, so they may be shared.

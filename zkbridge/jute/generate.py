@@ -5,7 +5,7 @@ such a sequence a "run". A run includes nested records of fixed size, such as St
 that follows. Strings and buffers are read by slicing.
 
 The generated methods `decode` and `decode_from` each contain the full decoder, because calling one from the other would
-add a fifth to the time for a small record. Generated local variables end in `_`, so that they cannot collide with a
+make decoding a small record take 20% longer. Generated local variables end in `_`, so that they cannot collide with a
 parameter.
 """
 

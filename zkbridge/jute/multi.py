@@ -7,7 +7,7 @@ These records are not generated from the schema, because the type in each header
 Sources: ZooKeeper MultiOperationRecord, MultiResponse, Op, CreateOptions.
 
 Invariants:
-1. Decoding raises JuteError for the malformed lists that ZooKeeper rejects as a whole with MARSHALLINGERROR (-5).
+1. Decoding raises JuteError if ZooKeeper would reject the whole request with MARSHALLINGERROR (-5).
 2. Decoding validates nothing else. `zkbridge.plan` checks versions, TTLs, null paths and the flags of a createTTL.
 """
 

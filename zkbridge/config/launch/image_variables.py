@@ -29,6 +29,7 @@ _VALUES: Final = {
 }
 """Maps a container image's environment variable to the zoo.cfg key that receives the variable's value."""
 _SWITCHES: Final = {
+    # With this variable, the image gives the root znode an ACL that admits only the SASL users.
     "ZOO_ENABLE_AUTH": (True, _SASL_REQUIRED, "true"),
     "ALLOW_ANONYMOUS_LOGIN": (False, _SASL_REQUIRED, "true"),
     "ALLOW_EMPTY_PASSWORD": (False, _SASL_REQUIRED, "true"),
@@ -39,11 +40,8 @@ _SWITCHES: Final = {
 }
 """The boolean environment variables of Bitnami's ZooKeeper image that can restrict access.
 
-Each maps to (the boolean that restricts access, the equivalent zoo.cfg key, the value of that key). For example,
-ZOO_ENABLE_ADMIN_SERVER=no is equivalent to admin.enableServer=false.
-
-ZOO_ENABLE_AUTH counts as requiring SASL, because Bitnami's image then gives the root znode an ACL that admits only the
-SASL users.
+Each maps to (variable's value, zoo.cfg key, key's value). For example, (False, "admin.enableServer", "false") means
+that setting the variable to false is equivalent to the zoo.cfg line admin.enableServer=false.
 """
 _KEY_PREFIXES: Final = ("ZOOKEEPER_", "ZOO_CFG_")
 """The prefixes of the environment variables that set any zoo.cfg key in Confluent's and Bitnami's images.

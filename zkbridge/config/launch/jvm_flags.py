@@ -45,10 +45,7 @@ VARIABLES: Final = (
 )
 """All environment variables that may hold JVM flags. A variable later in this list overrides an earlier one."""
 _SCRIPT_VARIABLES: Final = ("JAVA_OPTS", "ZOOKEEPER_SERVER_OPTS", "ZOOMAIN")
-"""Variables with JVM flags that ZooKeeper and Kafka use only if a launch script assigns them.
-
-A value from the process's environment does not reach their JVM.
-"""
+"""The variables for JVM flags that ZooKeeper and Kafka take only from a launch script, not from the environment."""
 _MAIN_CLASS: Final = re.compile(r"org\.apache\.zookeeper\.server\.[\w.]+")
 _ADDRESS_KEYS: Final = ("clientPortAddress", "admin.serverAddress")
 _SERVER_PROPERTY: Final = re.compile(r"zookeeper\.(?!ssl\.)[\w.]+")
@@ -97,21 +94,22 @@ def with_jvm_flags(zoo_cfg: ZooCfg | None, config_path: str | None, environment:
 
 
 def _is_for_server(text: str, entries: Sequence[Entry]) -> bool:
-    """Returns True if some JVM flags restrict access to a ZooKeeper server, which shows that they are meant for one.
+    """Returns True if an environment variable holds a JVM flag that restricts access to a ZooKeeper server.
 
-    `text` is the value of an environment variable, and `entries` are the flags that were parsed from that value. The
-    `zookeeper.ssl.` properties do not count, because ZooKeeper's clients read them too.
+    `text` is the variable's value, and `entries` are the flags parsed from that value. The `zookeeper.ssl.` properties
+    do not count, because ZooKeeper's clients read them too.
     """
     names = _SERVER_PROPERTY.findall(" ".join((text, *(entry.written for entry in entries))))
     return bool(restrictions_in(" ".join(names)))
 
 
 def _tolerated(entry: Entry) -> Entry | None:
-    """Filters a JVM flag that may be meant for another Java program, so that the flag cannot prevent startup.
+    """Returns the entry to use for a JVM flag that may be meant for another Java program, or None to drop the flag.
 
-    - A flag with the prefix `zookeeper.` is meant for ZooKeeper, and is returned unchanged.
-    - For a flag that lacks this prefix although ZooKeeper requires it, None is returned.
-    - A flag that needs no prefix, such as -Djute.maxbuffer, is marked as ignored if its value is invalid.
+    - A flag with the prefix `zookeeper.` is returned unchanged.
+    - A flag that lacks this prefix although ZooKeeper requires it is dropped.
+    - A flag that needs no prefix, such as -Djute.maxbuffer, is marked as ignored if its value is invalid. Another
+      program's flag must not prevent startup.
     """
     if entry.key is None or entry.written.startswith(PREFIX):
         return entry
@@ -122,11 +120,9 @@ def _tolerated(entry: Entry) -> Entry | None:
 
 
 def _foreign_jaas_fault(path: str) -> str:
-    """Returns the reason to ignore a JAAS file, or "" if the server should use the file.
+    """Returns the reason to ignore a JAAS file that may belong to another Java program, or "" to use the file.
 
-    The path comes from JVM flags that may be meant for another Java program, whose broken file must not prevent
-    startup. So an unreadable file is ignored. A malformed file is ignored too, unless it mentions ZooKeeper's section
-    `Server`.
+    An unreadable file is ignored. So is a malformed file, unless it mentions ZooKeeper's section `Server`.
     """
     try:
         text = read_text(path)
@@ -140,9 +136,9 @@ def _foreign_jaas_fault(path: str) -> str:
 
 
 def _restriction_only(entry: Entry, *, has_file: bool) -> Entry:
-    """Marks a JVM flag as ignored unless the flag restricts access.
+    """Returns a JVM flag unchanged if it restricts access, and otherwise marks it as ignored.
 
-    This applies to general variables such as JAVA_OPTS, whose flags are probably meant for another program.
+    The flag comes from a variable that other Java programs read too, such as JAVA_OPTS.
     """
     key = entry.key
     if key is None or key.outcome is not Outcome.WORKS or entry.name.startswith("ssl."):
@@ -284,9 +280,9 @@ def _without_client_jaas(entry: Entry, settings: Mapping[str, str]) -> Entry:
 
 
 def _report_unreached(evaluation: Evaluation, entries: Sequence[Entry]) -> None:
-    """Warns about each access restriction that appears in a launch script but not in the resulting JVM flags.
+    """Warns if a launch script mentions an access restriction that does not end up in the server's JVM flags.
 
-    This is not an error, because ZooKeeper would not receive such a restriction either.
+    The server still starts, because ZooKeeper would also run without that restriction.
     """
     reached = {entry.name for entry in entries}
     for script, _ in evaluation.stages[1:]:

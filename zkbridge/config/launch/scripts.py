@@ -61,8 +61,7 @@ class Script:
     owner: int
     """The uid of a non-root user who can change the script, or 0 if only root can.
 
-    Such a user owns the file, the symbolic link to the file, or the directory. The first of these owners that is not
-    root is taken.
+    It is the first non-root owner among the file, the symbolic link to the file, and the directory.
     """
 
     def code(self) -> list[tuple[int, str]]:
@@ -80,7 +79,10 @@ class Evaluation:
 
     stages: list[tuple[Script | None, Mapping[str, str]]] = field(repr=False)
     problems: list[tuple[str, bool]] = field(default_factory=list)
-    """The error messages, each with a boolean that is True if the error may have left an access restriction unset."""
+    """Pairs of (error message, may_restrict).
+
+    `may_restrict` is True if the code that failed might have set an access restriction. The server then does not start.
+    """
 
     def report(self, problem: str, may_restrict: bool) -> None:
         self.problems.append((problem, may_restrict))
@@ -128,8 +130,8 @@ def evaluate_scripts(config_path: str | None, environment: Mapping[str, str], na
 def script_paths(folder: Path) -> list[Path]:
     """Returns java.env and the other scripts in a directory that set JVM flags, in the order in which they run.
 
-    Debian's script has the common name `environment`. A file of that name is included only if it is in Debian's
-    directory or sets Debian's variables.
+    A file named `environment` is included only if it appears to be the script of Debian's ZooKeeper package: it is in
+    `zookeeper/conf`, or it sets JAVA_OPTS, ZOOMAIN or ZOOCFG.
     """
     paths = [folder / name for name in _ZOOKEEPER_SCRIPTS]
     debian = folder / _DEBIAN_SCRIPT

@@ -1,8 +1,9 @@
-"""The declarations of all settings and zoo.cfg keys. Start with `settings`.
+"""The declarations of all settings and zoo.cfg keys.
 
-- `settings` declares every setting that has an effect, using the classes in `setting`.
-- `unused_keys` declares the zoo.cfg keys that have no effect or prevent startup, using the classes in `key`.
-- `flags` and `zoo_keys` index those two tables by flag and by zoo.cfg key.
+- `settings`: the table of all settings that have an effect. Start reading there.
+- `unused_keys`: the table of the zoo.cfg keys that have no effect or prevent startup.
+- `setting`, `key`: the classes of the entries in those two tables.
+- `flags`, `zoo_keys`: indexes by command-line flag and by zoo.cfg key.
 
 This package imports nothing else from `config` and does no I/O.
 """

@@ -54,10 +54,10 @@ FLAG_BY_KEY: Final = {flag.key: flag for flag in FLAGS}
 FLAG_BY_ZOO_KEY: Final = {flag.zoo_key: flag for flag in FLAGS if flag.zoo_key}
 FLAG_MASKER: Final = Masker({flag.name: flag.is_secret for flag in FLAGS})
 _NOT_FLAGS: Final = ("TEST_", "BUILD_", "IMAGE", "PORT", "SERVICE_")
-"""Name prefixes, after `ZKBRIDGE_`, of environment variables that cause no "unknown variable" warning.
+"""`ZKBRIDGE_` variables whose names continue with one of these strings cause no "unknown variable" warning.
 
-These variables, such as ZKBRIDGE_TEST_SCALE, are not server settings. The tests, the build and the compose files use
-them, and Kubernetes sets some for a Service named `zkbridge`.
+They are not server settings. They belong to the tests (ZKBRIDGE_TEST_SCALE), the build and the compose files, or
+Kubernetes sets them for a Service named `zkbridge`.
 """
 
 

@@ -13,7 +13,7 @@ class Outcome(Enum):
     IGNORED = "ignored"
     """The key requests a feature that this server lacks. The server starts and logs a warning."""
     REFUSED = "refused"
-    """The key requests a feature that this server lacks and would be unsafe without. The server does not start."""
+    """The key requests a protection that this server lacks, so the server refuses to start."""
 
 
 class Kind(Enum):
@@ -48,7 +48,7 @@ class ZooKey:
     kind: Kind = Kind.TEXT
     choices: tuple[str, ...] = ()
     unless: tuple[str, ...] = ()
-    """Harmless values of an unsupported key: they request what the server does anyway, so they cause no warning."""
+    """The values for which an unsupported key causes no warning, because the server already behaves as they request."""
     # These five fields are documented at the fields of the same names in `Setting`.
     is_secret: bool = False
     is_lenient: bool = False

@@ -31,10 +31,10 @@ class Setting(Generic[_Value]):
     None means that `default` applies with or without a zoo.cfg.
     """
     default_text: str = ""
-    """A description of the default for `--help` and the docs, for a default whose value is not self-explanatory."""
+    """The text that `--help` and the docs show as the default. If it is empty, they show the default value itself."""
     file_default_text: str = ""
     overrides: "Setting[Any] | None" = None
-    """For a HOST:PORT flag, the zoo.cfg port setting that the flag overrides, such as clientPort for --client-addr."""
+    """The zoo.cfg setting that this HOST:PORT flag overrides, or None. For --client-addr it is clientPort."""
     is_secret: bool = False
     """If true, the value is masked in all output."""
     is_lenient: bool = False
@@ -47,7 +47,10 @@ class Setting(Generic[_Value]):
     grants: bool = False
     """If true, the key can lift an access restriction."""
     is_bare: bool = False
-    """If true, ZooKeeper reads the key only as a system property without the prefix `zookeeper.`."""
+    """True if ZooKeeper reads this setting only from a system property that has no `zookeeper.` prefix.
+
+    An example is `jute.maxbuffer`.
+    """
 
     @property
     def flag_name(self) -> str:
@@ -97,7 +100,7 @@ class Number(Setting[int]):
     least: int = 0
     most: int = INT32_MAX
     is_clamped: bool = False
-    """If true, a zoo.cfg value below the minimum `least` is raised to `least`, as ZooKeeper accepts such values."""
+    """If true, a zoo.cfg value below `least` is treated as `least` and is no error, because ZooKeeper accepts it."""
 
 
 @dataclass(frozen=True)

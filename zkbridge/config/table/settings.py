@@ -7,8 +7,8 @@ To add a setting:
 2. Give `Config` (in `config.model`) the field `name: int = from_setting(settings.NAME)`. The loader fills it.
 3. Run `python -m zkbridge.config.settings_page > docs/settings.md`.
 
-Sources: ZooKeeper 3.9's administrator's guide; QuorumPeerConfig.parseProperties, which sets each unknown key as
-the system property `zookeeper.<key>`; the classes that read those properties.
+Sources: ZooKeeper 3.9's administrator's guide, QuorumPeerConfig.parseProperties, and the ZooKeeper classes that read
+`zookeeper.*` system properties.
 """
 
 from typing import Final

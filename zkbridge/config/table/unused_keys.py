@@ -1,8 +1,8 @@
-"""Lists the zoo.cfg keys that this server does not implement. Each is logged, causes a warning or prevents startup.
+"""Lists the zoo.cfg keys that this server does not implement, and the server's reaction to each key.
 
-A key prevents startup only if it requests a protection that an operator could wrongly believe to be in force. For
-compatibility, a zoo.cfg line that an earlier release of zkbridge accepted stays accepted, even if ZooKeeper rejects the
-line. CHANGELOG.md lists the exceptions.
+The server logs a message or a warning, or refuses to start. It refuses only if the key requests a protection that an
+operator could wrongly believe to be in force. For compatibility, a zoo.cfg line that an earlier release of zkbridge
+accepted stays accepted, even if ZooKeeper rejects the line. CHANGELOG.md lists the exceptions.
 
 The keys are taken from ZooKeeper's administrator's guide and from the ZooKeeper classes that read them.
 """
