@@ -20,16 +20,16 @@ from zkbridge.summary import Summary
 REFUSED_NO_SPACE: Final = "no space is left on the disk of the data directory"
 """The reason that the store gives while it refuses writes because its disk is full."""
 REFUSED_FENCE: Final = "fence"
-"""The reason given for a write that failed its fencing check: the fence key has changed since this server put it.
+"""The reason given for a write that failed because the fence key has changed.
 
-Either a new leader has put that key, or this server did so to cancel its writes in flight (see `REFUSED_SESSION`).
+Each leader puts the fence key when it takes over, and its writes require the key to be unchanged. The key changes when
+a new leader takes over, or when this server cancels its own writes in flight (see `REFUSED_SESSION`).
 """
 REFUSED_SESSION: Final = "session"
 """The reason given for a write that failed because its session's key no longer exists.
 
-Later writes in flight may depend on the failed write, so they must fail too. Every write requires one key, the fence
-key, to be unchanged. The failed transaction therefore puts that key, and the later writes fail with `REFUSED_FENCE`.
-The revision of that put is reported with this reason.
+All later writes in flight then fail with `REFUSED_FENCE`, because they may depend on the failed write. See
+`FencedBackend.submit` for the mechanism.
 """
 
 BRIDGES_MAX: Final = 127
@@ -135,8 +135,7 @@ class Fence:
     """A fencing token: a key that this server put when it became the leader, and the mod_revision of that put.
 
     Each write checks that the key still has this mod_revision, so a deposed leader's writes fail. `value` is the key's
-    value, which names the server. Pass the same object with each write, because the store caches the compares by object
-    identity.
+    value, which names the server. Reuse one `Fence` object for all writes, so that the store can cache that check.
     """
 
     __slots__ = ("key", "revision", "value")
@@ -208,13 +207,13 @@ class RevisionSink(ABC):
     def write_refused(self, token: WriteToken, reason: str, revision: int) -> None:
         """Reports that the store rejected a write, which therefore had no effect.
 
-        The embedded store gives one of these reasons (see `external.interface` for the reasons of an external etcd):
-        - `REFUSED_FENCE`: the write failed its fencing check, for example because a new leader took over. `revision` is
-          0.
-        - `REFUSED_SESSION`: the session is gone. To cancel the later writes in flight, the transaction changed the key
-          that the fencing check compares. `revision` is the revision of that change, which this listener has just
-          received.
+        Each write to the embedded store requires the leader's fence key to be unchanged. That store's reasons are:
+        - `REFUSED_FENCE`: the fence key has changed, for example because a new leader took over. `revision` is 0.
+        - `REFUSED_SESSION`: the session is gone. The store has put the fence key again, to cancel the later writes in
+          flight. `revision` is the revision of that put, which this listener has just received.
         - The text of a store error. Later writes that depend on the rejected write may still have been applied.
+
+        See `external.interface` for the reasons of an external etcd.
         """
 
     @abstractmethod
@@ -237,11 +236,10 @@ class FencedStoreListener(ABC):
 
     @abstractmethod
     def decision_applied(self, revision: int, events: list[StoreEvent], note: bytes) -> None:
-        """Reports a transaction that the leader committed for ZooKeeper, when the leader is another server.
+        """Reports to a follower a committed transaction with which the leader executed a ZooKeeper request.
 
-        `note` is the leader's description of the request and its changes. This call replaces
-        `RevisionSink.revision_applied` for the transaction. A transaction that changed nothing has no `events` and
-        repeats the previous `revision`.
+        The store calls this method instead of `RevisionSink.revision_applied`. `note` is the leader's description of
+        the request and its changes. If the request changed nothing, `events` is empty and `revision` is unchanged.
         """
 
     @abstractmethod
@@ -262,9 +260,9 @@ class FencedStoreListener(ABC):
 
     @abstractmethod
     def write_state_changed(self, reason: str | None) -> None:
-        """Reports that the store has stopped accepting writes, for example because its disk is full.
+        """Reports that the store has stopped accepting writes (`reason` says why) or accepts them again (None).
 
-        A `reason` of None means that the store accepts writes again.
+        A typical reason is a full disk.
         """
 
     @abstractmethod
@@ -343,9 +341,10 @@ class Backend(ABC):
         """Restarts the TTL of each lease. Unknown leases are ignored."""
 
     def expiry_delay_ms(self) -> int:
-        """Returns how long to postpone session expiry after a slow Raft log entry has blocked the servers.
+        """Returns how long to postpone session expiry, which is normally 0.
 
-        Servers cannot read their clients' pings while they apply such an entry. Normally the result is 0.
+        The result is positive for a while after the servers were too busy applying a Raft log entry to read their
+        clients' pings.
         """
         return 0
 
@@ -379,7 +378,7 @@ class FencedBackend(Backend):
     def has_other_members(self) -> bool:
         """Returns True if the Raft cluster has more than one member.
 
-        If not, the server can skip work: no other server can become the leader or needs its transactions' metadata.
+        A sole member need not prepare for a change of leader, or attach metadata for followers to its transactions.
         """
 
     @abstractmethod
@@ -400,8 +399,8 @@ class FencedBackend(Backend):
     def take_over(self, fence_key: bytes, value: bytes, token: WriteToken) -> None:
         """Puts `fence_key` on behalf of a new leader, which makes the previous leader's remaining writes fail.
 
-        The listener receives the put's revision together with `token`. This server's later writes check that the key
-        still has that revision.
+        The `RevisionSink` receives `token` with the revision of the put. This server's later writes check that the key
+        still has that mod_revision.
         """
 
     @abstractmethod

@@ -1,8 +1,8 @@
 """Converts the store's latency histograms to the summaries that `mntr` reports, counted since the last `srst`.
 
-Percentiles are computed from individual samples, so each bucket is replaced by samples that are evenly spaced within
-it. For example, the bounds (0.001, 0.002) with the counts [3, 1, 0] mean three durations below 1 ms and one between 1
-and 2 ms. As four samples in whole milliseconds, they are 0, 0, 0 and 1.
+A summary computes its percentiles from individual samples, which a histogram lacks. So this module generates samples
+that are evenly spaced within each bucket. For example, if a histogram has three durations below 1 ms and one between 1
+and 2 ms, then three quarters of the samples are 0 ms and one quarter are 1 ms (rounded down).
 """
 
 from collections.abc import Sequence
@@ -16,9 +16,9 @@ SPREAD_VALUES: Final = 400
 
 @final
 class TimesSinceReset:
-    """Presents a histogram of seconds as a summary of milliseconds that can be reset.
+    """Converts a latency histogram (in seconds) to a resettable `Summary` (in milliseconds).
 
-    The histogram itself is never reset. Its counts at the last reset are subtracted instead.
+    `reset` does not change the histogram. It saves the bucket counts, which are subtracted from then on.
     """
 
     __slots__ = ("_counts_before", "_summary")
@@ -30,7 +30,10 @@ class TimesSinceReset:
     def summary_ms(
         self, bounds_s: Sequence[float], counts: list[int], sum_s: float, lowest_s: float, highest_s: float
     ) -> Summary:
-        """Updates the summary from the histogram's current state and returns it. Every call returns the same object."""
+        """Returns a `Summary`, in milliseconds, of the histogram that the arguments describe.
+
+        Every call updates and returns the same object.
+        """
         summary = self._summary
         before = self._counts_before
         since = [count - before[index] if before else count for index, count in enumerate(counts)]

@@ -1,5 +1,5 @@
 """The subcommands of `zkbridge`, one module each, and the container image's entry point (`image`). Start with `serve`.
 
-`zkbridge.cli` imports only the subcommand that runs. These modules may import `config` at the top, but import `server`
-and `etcdcore` only inside functions, so that `--help` and usage errors are fast.
+To keep `--help` and usage errors fast, only the subcommand that runs is imported. For the same reason, these modules
+import `zkbridge.server` and `etcdcore` only inside functions. They may import `zkbridge.config` at module level.
 """

@@ -61,10 +61,10 @@ _FOREIGN: Final = re.compile(
 )
 """Matches environment variables of Confluent's and Bitnami's ZooKeeper images that have no effect in this image."""
 _TAKEN_FROM_OTHERS: Final = ("admin.enableServer", "admin.serverAddress", "maxClientCnxns", "maxCnxns")
-"""The zoo.cfg keys that can also be set through the environment variables of Confluent's and Bitnami's images.
+"""The zoo.cfg keys that this image also reads from the environment variables of Confluent's and Bitnami's images.
 
-All of these keys restrict access. Those images have variables for further restrictions, which this image does not
-convert. `zkbridge serve` refuses to start if such a restriction is requested and would not be enforced.
+All of these keys restrict access. If one of those images' variables requests any other restriction that would not be
+enforced, `zkbridge serve` refuses to start.
 """
 
 
@@ -261,13 +261,14 @@ def _server_process() -> tuple[str, list[str]]:
 
 
 def _adopt_server_identity(process: str, environment: Mapping[str, str]) -> Mapping[str, str]:
-    """Returns the environment variables of the server process, whose pid is `process`.
+    """Switches from root to the server's user, and returns the server's environment variables.
 
-    If the health check runs as root, this function first switches to the server's user. The check executes java.env,
-    which that user may edit, so running it as root would give the user root's privileges.
+    `process` is the server's pid. The user changes only if this process is root. If the server's variables cannot be
+    read, `environment` is returned.
     """
     try:
         status = os.stat(f"/proc/{process}")
+        # The health check executes java.env, which the server's user may edit, so it must not run as root.
         if os.geteuid() == 0 and status.st_uid != 0:
             os.setgroups([])
             os.setgid(status.st_gid)

@@ -4,13 +4,14 @@
     message:  length u32 (of the remaining bytes) | kind u8 | fields
     text:     length u32 | bytes
 
-Each new leader puts a unique value in the fence key, so that value identifies one period of leadership. A follower
-sends the value that it knows (`UnderFence`) before its requests. The leader ignores requests sent under any other
-value, because the follower will resend its unanswered requests under the new value. Otherwise a server that lost and
-regained leadership could execute a request twice.
+Two rules keep the leader from executing a forwarded request twice:
+- Each request carries a sequence number and a nonce that its server chose at startup. The leader accepts each number
+  once, in order.
+- Each new leader writes a unique value to the store, which identifies its period of leadership. A follower sends the
+  latest value that it knows (`UnderFence`) before its requests, and resends its unanswered requests when the value
+  changes. The leader ignores requests meant for another period, even an earlier period of its own.
 
-Each request carries a sequence number and a nonce that its server chose at startup. The leader accepts each number
-once, in order. The request's result returns through the Raft log (see `decisions`).
+A request's result returns through the Raft log (see `decisions`).
 
 Invariant: decoding any bytes either returns messages or raises MessageFormatError.
 """

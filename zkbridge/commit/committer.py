@@ -62,15 +62,16 @@ class Committer(ABC):
 
     @abstractmethod
     def add_session_waiter(self, session_id: int, write: PendingWrite) -> bool:
-        """Lets a request wait until the session's writes in flight have results. Returns True if no wait is needed.
+        """Returns True if a request may proceed at once, without waiting for the session's writes in flight.
 
-        Otherwise the callback object `write` is notified when the wait ends.
+        Otherwise returns False, and notifies the callback object `write` once those writes have results.
         """
 
     def discard_planning(self) -> None:
-        """Cleans up after a request that was validated but then abandoned, without a write or a checked reply.
+        """Cleans up after a request that was validated, but will be passed to neither `submit` nor `confirm`.
 
-        The default does nothing. With an external etcd, the record of the znodes that the request read is cleared.
+        The default does nothing. The subclass for an external etcd clears its record of the znodes that the request
+        read.
         """
         return
 

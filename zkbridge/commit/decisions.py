@@ -5,8 +5,8 @@ individual changes to the tree (the steps), so that all servers apply the same s
 the client is connected to builds its reply from the note, even if the leader has died by then. A request that changes
 nothing (an error, a multi of checks) has a note on an empty transaction.
 
-Snapshots do not contain notes, because each forwarded write would then have to store a record and later delete it. So a
-server that installs a snapshot disconnects the clients that still wait for the result of a write.
+Snapshots do not contain notes, so a server that installs a snapshot disconnects the clients that still wait for the
+result of a write. Keeping notes in snapshots would cost an extra put and an extra delete for each forwarded write.
 
     note:         version u8 | member u64 | nonce u64 | number u64 | kind u8 | ANSWER or PLAN
     ANSWER:       code i32 | reply body
@@ -241,11 +241,10 @@ def encode_note_prefix(member_id: int) -> bytes:
 
 
 def decode_decision(note: bytes, events: Sequence[StoreEvent], keyspace: Keyspace, own_head: bytes) -> Decision:
-    """Decodes the leader's description (`note`) of a transaction in the Raft log. Raises DecisionFormatError.
+    """Decodes the metadata (`note`) that the leader attached to a transaction. Raises DecisionFormatError.
 
-    `events` are the transaction's events, which supply the values that `note` omits. `note` starts with `own_head` if
-    this server forwarded the request and so must reply to the client. Otherwise the parts that only a reply needs are
-    skipped.
+    `events` are the transaction's events, which supply the values that `note` omits. `own_head` is the prefix of the
+    notes for requests that this server forwarded. The fields that only a reply needs are decoded only for such notes.
     """
     try:
         version, kind = note[0], note[_HEAD_BYTES - 1]

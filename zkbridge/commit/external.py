@@ -20,8 +20,8 @@ That is not done, for three reasons:
 3. It would save only one round trip for consecutive writes to one key. All other writes already share transactions.
 
 Guards also fail if this server has missed a watch event. To detect that, the server waits until it has applied the
-revision at which the transaction failed. After a real conflict, the server has then seen one of the guarded keys
-change. Otherwise it reloads the tree.
+revision at which the transaction failed. If it has still seen no change to any guarded key, an event was missed, and
+the server reloads the tree.
 
 Invariants:
 1. The overlay, which holds uncommitted changes and records which znodes are read, is empty between two requests.
@@ -96,9 +96,10 @@ class _Waiter:
 
 @final
 class _ViewCheck(ViewToken):
-    """Holds back a reply that needs no write, such as an error, while etcd checks that its data is still current.
+    """A callback that holds back a reply, such as an error, until etcd confirms that the reply is not stale.
 
-    etcd compares each key in `guards` with the mod_revision from which the reply was computed.
+    It is used for requests that write nothing. `guards` lists the keys that the request read, each with the
+    mod_revision that etcd must still have.
     """
 
     __slots__ = ("_committer", "_guards", "_is_outdated", "_view", "_write")
@@ -134,9 +135,9 @@ class _ViewCheck(ViewToken):
 
 @final
 class _Barrier(BarrierToken):
-    """Recomputes and sends a reply after a linearizable read has brought the in-memory tree up to date.
+    """A callback that recomputes and sends a reply once a linearizable read has brought the in-memory tree up to date.
 
-    This is the fallback for a reply that etcd compares cannot verify.
+    It is used when a transaction's compares cannot show whether the reply is stale.
     """
 
     __slots__ = ("_committer", "_write")
@@ -208,7 +209,7 @@ class ExternalCommitter(Committer):
     def submit(self, plan: Plan, write: PendingWrite) -> None:
         """Submits the write `plan`, unless it conflicts with a write in flight.
 
-        After a conflict, the callback `write` later gets `refused` and `plan_again`, which retry the request.
+        After a conflict, the request is retried later, through calls of `write.refused` and `write.plan_again`.
         """
         obstacle = self.submit_if_free(plan, write)
         if obstacle is not None:
@@ -243,9 +244,11 @@ class ExternalCommitter(Committer):
     def _close_in_steps(self, plan: Plan) -> GuardedWrite:
         """Returns the write that closes a session with more ephemerals than one transaction can delete.
 
-        The write clears the session's password, so that no client can resume the session. The lease is revoked next,
-        which deletes the session's keys in one revision, and that revision's events update the in-memory tree. A later
-        write repairs the parents' pzxid, which stays stale if every server dies before that write.
+        The close takes three steps:
+        1. This write clears the session's password, so that no client can resume the session.
+        2. The session's lease is revoked, which deletes its keys in one revision. The watch events of that revision
+           update the in-memory tree.
+        3. Another write updates the pzxid of the ephemerals' parents. If all servers die first, the pzxid stays stale.
         """
         session_key = plan.session_key
         assert session_key is not None
@@ -264,7 +267,7 @@ class ExternalCommitter(Committer):
     def wait_behind(self, obstacle: Obstacle, plan: Plan, write: PendingWrite) -> None:
         """Delays a request until the conflicting write in `obstacle` has a result.
 
-        The callback `write` then gets `refused` and `plan_again`, which retry the request.
+        The request is then retried, through calls of `write.refused` and `write.plan_again`.
         """
         by_key = self._waiters.get(obstacle.plan.seq)
         if by_key is None:
@@ -318,12 +321,13 @@ class ExternalCommitter(Committer):
             self._backend.submit(check)
 
     def view_check_failed(self, write: PendingWrite, guards: list[tuple[bytes, int]], view: int) -> None:
-        """Handles a reply that may be stale, because etcd found that at least one key read for it has changed.
+        """Recomputes a reply, now or later, after etcd has found that a key read for the reply has changed.
 
-        The reply is recomputed once this server knows that all those keys are current in memory. `guards` holds the
-        checked keys with their expected mod_revisions, and `view` is the zxid when the check was sent. Call this method
-        only after the in-memory tree has reached the revision of the failed check.
+        `guards` holds the checked keys with their expected mod_revisions, and `view` is this server's zxid when it sent
+        the check. Call this method only after the in-memory tree has reached the revision of the failed check.
         """
+        # etcd does not report which key changed. The reply is recomputed only once every key is known to be current:
+        # either this server has seen the key change, or etcd confirms it in another check.
         unchanged = self._unchanged(guards, view)
         if not unchanged:
             self.answer_fresh(write)

@@ -110,7 +110,11 @@ class TreeLocation:
 async def copy_tree(
     source: TreeLocation, target: TreeLocation, map_value: ValueMapper, final_format: bytes, report: Report
 ) -> None:
-    """Copies the tree and verifies the copy. Passes progress messages to `report`. Raises BackendError."""
+    """Copies the tree and verifies the copy. Raises BackendError.
+
+    `map_value` converts or skips each key's value. `final_format` is the schema version that the source must have, and
+    that the complete copy gets. `report` is called with progress messages.
+    """
     await source.check_source()  # invariant 3
     try:
         async with source.open() as source_client:
@@ -145,7 +149,10 @@ async def _check_tree(source_client: Client, source: TreeLocation, final_format:
 
 
 async def _claim(target_client: Client, target: TreeLocation) -> None:
-    """Marks an empty target as an unfinished copy. Of two copies that start together, only one can put the mark."""
+    """Marks the target as an unfinished copy. Raises BackendError if the target has any key under its prefix.
+
+    If two copies to the same target start together, only one succeeds.
+    """
     key = target.prefix + _FORMAT
     try:
         taken = await target_client.get(target.prefix, prefix=True, count_only=True)
@@ -183,15 +190,13 @@ async def _copy_and_compare(
 
 
 async def _mark_complete(target_client: Client, target: TreeLocation, final_format: bytes) -> int:
-    """Marks the copy as complete and returns the target's revision.
-
-    If the put of that mark returns an error, reads the key to see whether the put was applied anyway.
-    """
+    """Writes the schema version `final_format`, which marks the copy as complete. Returns the target's revision."""
     key = target.prefix + _FORMAT
     try:
         return (await target_client.put(key, final_format)).header.revision
     except EtcdError as error:
         reason = error.text
+    # The put may have been applied despite the error.
     try:
         found = await target_client.get(key)
         if found.kvs and found.kvs[0].value == final_format:

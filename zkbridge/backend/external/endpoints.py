@@ -21,9 +21,9 @@ from zkbridge.backend.interface import BackendError
 _log = structlog.get_logger()
 
 REFUSAL_DELAY_S: Final = 1.5
-"""How long all etcd endpoints must stay unsupported before the server refuses to start.
+"""How long a starting server retries before it exits, if it finds an unsupported etcd at every endpoint.
 
-The server waits because one address may lead to several etcd members, of which only some are upgraded.
+Retrying can help because one address may lead to several etcd members, of which only some are upgraded.
 """
 CONNECT_TIMEOUT_S: Final = 10.0
 """How long a command-line tool, such as `copy`, waits for a usable etcd endpoint."""

@@ -1,11 +1,11 @@
-"""The interface to an external etcd. Many servers write to it, so each write is conditional on the keys that it read.
+"""The interface to an external etcd. Many servers write to it, so each write is a compare-and-swap.
 
-A write's conditions are its guards. A guard is a key and the mod_revision that this server last saw for the key, or 0
-if the key was absent. So one compare checks both presence and age. A guard never uses the server's zxid, because the
-zxid also advances past events that a faulty watch has lost.
+A write's compares are called guards. A guard is a key and the mod_revision that this server last saw for the key, or 0
+if the key was absent. If all guards match, etcd applies the write in one revision. Otherwise the write has no effect,
+and `write_refused` is called with REFUSED_RACE.
 
-    every guarded key has that mod_revision    the transaction is applied, in one revision
-    any guarded key has another one            it has no effect: `write_refused` is called with REFUSED_RACE
+Comparing with the server's zxid instead would be unsafe: if a faulty watch loses an event, the zxid still advances, so
+the write would overwrite a change that the server has never seen.
 
 A lane is a sequence of writes that must stay in order, normally the writes of one session.
 
@@ -74,10 +74,11 @@ class GuardedWrite:
         self.lane: Final = lane
         self.token: Final = token
         self.ends_lease: Final = ends_lease
-        """A lease to revoke after the write, or 0. This closes a session that has too many keys for one transaction.
+        """The id of a lease to revoke after this write, or 0 for none.
 
-        The write then counts as applied only once the lease's keys are deleted. The server receives both the write and
-        the deletions as watch events.
+        It is set when the write closes a session that has too many keys to delete in one transaction. Such a write is
+        reported as applied only after etcd has deleted the lease's keys. The server receives both the write and the
+        deletions as watch events.
         """
         self.order = 0
         """The write's position among all submitted writes, which the store assigns."""
@@ -114,9 +115,9 @@ class ExternalStoreListener(ABC):
 
     @abstractmethod
     def reachability_changed(self, reason: str) -> None:
-        """Reports that etcd has been silent for so long that clients should try other servers.
+        """Reports that etcd has become unreachable (`reason` says why) or is reachable again (`reason` is empty).
 
-        An empty reason means that etcd responds again.
+        While etcd is unreachable, ZooKeeper clients should try other servers.
         """
 
     @abstractmethod
@@ -133,7 +134,7 @@ class ExternalBackend(Backend):
     @property
     @abstractmethod
     def operations_max(self) -> int:
-        """The maximum number of keys that one write may change, and also that it may compare. It is at least 15."""
+        """The limit, at least 15, on the keys that one write changes. The same limit applies to its compares."""
 
     @abstractmethod
     def subscribe(self, sink: RevisionSink, listener: ExternalStoreListener, prefix: bytes) -> int:

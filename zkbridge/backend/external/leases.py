@@ -2,7 +2,8 @@
 
 Invariants:
 1. No write of a session is sent before its lease is granted.
-2. A lease is renewed at most every `RENEWAL_PAUSE_S`, so callers add that time to its TTL (`LEASE_SLACK_MS`).
+2. Two renewals of a lease are at least `RENEWAL_PAUSE_S` apart. To allow for that pause, callers make each lease's TTL
+   longer (see `EXTERNAL_LEASE_SLACK_MS`).
 """
 
 from __future__ import annotations
@@ -116,14 +117,12 @@ class Leases:
         self._record_renewal(due, now_s)
 
     def _record_renewal(self, lease_ids: Iterable[int], now_s: float) -> None:
-        """Records when these leases were renewed, and discards all records older than `RENEWAL_PAUSE_S`.
-
-        Discarding by age also clears the records of leases that were never granted or whose sessions have ended.
-        """
+        """Records that these leases were renewed at `now_s`, and discards all records older than `RENEWAL_PAUSE_S`."""
         renewed_s = self._renewed_s
         for lease_id in lease_ids:
             renewed_s.pop(lease_id, None)
             renewed_s[lease_id] = now_s
+        # Discarding by age also clears the records of leases that were never granted or whose sessions have ended.
         outdated: list[int] = []
         for lease_id, since_s in renewed_s.items():
             if now_s - since_s < RENEWAL_PAUSE_S:

@@ -1,16 +1,15 @@
 """Encodes a batch of writes as etcd's `TxnRequest` and decodes the response. The module does no I/O.
 
 This code replaces the protobuf library, which takes three times as long. The fields are in `proto/etcd/rpc.proto`, and
-each is encoded as its tag, its length as a varint, and its bytes. The writes of one session form a chain, which is
-encoded like this:
+each is encoded as its tag, its length as a varint, and its bytes.
 
-    one chain         the transaction itself
-    several chains    a transaction without compares that has a nested transaction for each chain
-    a flat chain      all compares and operations of its writes together, so that all or none are applied
-    a nested chain    each write inside the success branch of the previous one, which costs etcd a tenth more
+A chain is the list of one session's writes, and becomes one transaction. Several chains are nested in an outer
+transaction without compares. A chain has one of two layouts:
+- Flat: the transaction holds the compares and operations of all writes, so all or none are applied.
+- Nested: each write is in the success branch of the previous write. This costs etcd about 10% more.
 
-Invariant: a transaction that only needs its compares still contains a linearizable read. etcd treats a transaction
-without operations as serializable, so a lagging member could answer it.
+Invariant: a write without puts or deletes is encoded with a linearizable read. Without any operation, etcd would treat
+the transaction as serializable, and a lagging member could evaluate its compares.
 """
 
 from typing import Final, final
@@ -102,10 +101,7 @@ def encode_batch(chains: list[Chain], is_flat: bool) -> bytes:
 
 
 def _add_chain(message: _Message, chain: Chain, is_flat: bool) -> None:
-    """Prepends one session's writes to the message, starting with the last write.
-
-    Each write adds its own compares and operations, since protobuf allows repeated fields to be interleaved.
-    """
+    """Prepends the compares and operations of one session's writes to the message, starting with the last write."""
     guards = _new_guards(chain)
     end = message.size
     for index in range(len(chain) - 1, -1, -1):
@@ -113,6 +109,7 @@ def _add_chain(message: _Message, chain: Chain, is_flat: bool) -> None:
         if message.size != end and not is_flat:
             message.begin(_OP_TXN, end)
             message.begin(_SUCCESS, end)
+        # Protobuf allows repeated fields to be interleaved, so compares and operations can alternate.
         _add_operations(message, write)
         _add_compares(message, guards[index])
 

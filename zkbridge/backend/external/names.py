@@ -28,7 +28,7 @@ _log = structlog.get_logger()
 BRIDGE_LEASE_S: Final = 10
 """The TTL of the etcd lease that shows that a server is alive.
 
-This long after a server dies, the surviving servers begin to time out the dead server's sessions.
+When a dead server's lease expires, the other servers start the timeouts of that server's sessions.
 """
 POLL_INTERVAL_S: Final = 2.0
 TIMEOUT_S: Final = 3.0

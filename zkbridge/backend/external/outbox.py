@@ -29,7 +29,10 @@ from zkbridge.backend.interface import RevisionSink, WriteToken
 
 @final
 class _Lost(RevisionWaiter):
-    """Delays reporting a write conflict until this server has applied the conflicting change, so a retry sees it."""
+    """A callback that reports a write conflict once this server has applied the conflicting change.
+
+    The delay ensures that the retried request sees that change.
+    """
 
     __slots__ = ("_outbox", "_writes")
 
@@ -43,7 +46,7 @@ class _Lost(RevisionWaiter):
 
 @final
 class _Ended(RevisionWaiter):
-    """Reports that a session was closed, once this server has applied the revision that revoked the session's lease."""
+    """A callback that reports a session's close as applied once this server has applied the revocation of its lease."""
 
     __slots__ = ("_sink", "_token")
 
@@ -172,9 +175,8 @@ class Outbox:
     def failed(self, chain: Chain, reason: str, is_refused: bool) -> None:
         """Reports that one session's writes failed: etcd rejected them (`is_refused`) or did not respond.
 
-        If etcd did not respond, their outcome is reported as unknown, and the session's queued writes are not sent.
-        This holds even if the request never reached etcd. It keeps a client's later write from being applied without
-        the earlier ones (invariant 4).
+        Without a response, the outcome is reported as unknown, even if the request never reached etcd. The session's
+        queued writes are then not sent, so that no write is applied without the earlier ones (invariant 4).
         """
         self._busy.discard(chain[0].lane)
         if chain[0].is_doubtful or not is_refused:
@@ -211,12 +213,10 @@ class Outbox:
             self._sink.write_refused(token, REFUSED_RACE, revision)
 
     def _refuse_behind(self, writes: Chain, revision: int) -> None:
-        """Reports the writes that were queued behind a failed write as refused, so that their requests are retried.
-
-        The newest write is reported first. A session retries in order, so all its requests are then ready when the
-        oldest one starts.
-        """
+        """Reports the writes that were queued behind a failed write as refused, so that their requests are retried."""
         # Read-only checks (`ViewToken`) are unordered, so none is ever queued behind a write.
+        # A session retries its requests in order. Reporting the newest write first means that all of them are ready
+        # to be retried when the oldest one starts.
         for write in reversed(writes):
             self._sink.write_refused(write.token, REFUSED_BEHIND, revision)
 

@@ -1,4 +1,7 @@
-"""Reads keys from etcd page by page. Pages shrink if the cluster limits the size of a response, which etcdcore does."""
+"""Reads keys from etcd page by page. If the cluster rejects a page as too large, a smaller page is requested.
+
+An etcdcore cluster, for example, limits the size of its responses.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -26,9 +26,9 @@ A revision that has events normally arrives within this time.
 """
 PROGRESS_PAUSE_S: Final = 0.01
 WATCH_STALL_S: Final = 3.0
-"""How long a lagging watch may make no progress before it is moved to another etcd member.
+"""How long a lagging watch may make no progress before the server moves it to another etcd member.
 
-The disk of the member that serves the watch may be hanging.
+Moving the watch helps if the current member is stuck, for example on a hanging disk.
 """
 HINT_OUT_OF_STEP: Final = (
     "the server reloads the tree; either etcd, or a proxy in between, lost watch events and needs an upgrade, or an "
@@ -89,9 +89,7 @@ class RevisionWatch:
     async def serve(self) -> None:
         """Runs the etcd watch, and reloads the in-memory tree whenever the watch has missed revisions.
 
-        The etcd client library resumes the watch after a broken connection. If etcd rejects the watch, for example
-        after a password change, this method keeps retrying. Reads from etcd then fail too, so the server refuses
-        ZooKeeper clients meanwhile.
+        The watch is resumed after a broken connection, and retried if etcd rejects it.
         """
         while True:
             if not self._arrivals.has_history:
@@ -101,6 +99,8 @@ class RevisionWatch:
             except WatchCompacted:
                 self._arrivals.lose_history()
             except EtcdError as error:
+                # A password change is one cause. Reads from etcd then fail too, so the server refuses ZooKeeper
+                # clients in the meantime.
                 _log.warning("watch_refused", reason=error.text)
                 await asyncio.sleep(REFUSED_RETRY_S)
 

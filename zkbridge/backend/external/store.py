@@ -36,10 +36,10 @@ from zkbridge.backend.interface import BackendError, BarrierToken, RevisionGone,
 _log = structlog.get_logger()
 
 KEEPALIVE_S: Final = (6.0, 2.0)
-"""The interval between keepalive pings to etcd, and the timeout of each ping.
+"""The pair (interval between keepalive pings to etcd, timeout of each ping).
 
-etcd disconnects clients that ping more often than every 5 s. The sum stays below `UNREACHABLE_AFTER_S`, so that the
-server leaves a partitioned etcd member and tries another member before it declares etcd unreachable.
+The interval must be at least 5 s, or etcd closes the connection. Interval plus timeout must be less than
+`UNREACHABLE_AFTER_S`, so that the server tries another etcd member before it declares etcd unreachable.
 """
 ATTEMPT_TIMEOUT_S: Final = 3.0
 CONTACT_INTERVAL_S: Final = 1.0
@@ -67,9 +67,9 @@ class _Barriers(RevisionWaiter):
 
 @final
 class EtcdBackend(ExternalBackend):
-    """The store on an external etcd cluster, which can hold several trees under different prefixes.
+    """The backend for one ZooKeeper tree under `prefix` in an external etcd. Other prefixes may hold other trees.
 
-    `endpoints` is the check that `client` runs on each new connection.
+    `endpoints` must be the object with which `client` checks its new connections. It records each endpoint's problems.
     """
 
     def __init__(self, client: Client, prefix: bytes, limits: Limits, endpoints: Endpoints | None = None) -> None:
@@ -117,15 +117,13 @@ class EtcdBackend(ExternalBackend):
             await self._client.close()
 
     async def wait_writable(self) -> None:
-        """Waits until a linearizable read from etcd has succeeded.
-
-        The reads run in a background task that continues if the caller is cancelled. So a read from an unresponsive
-        etcd member always reaches its timeout, which makes the etcd client switch to another member.
-        """
+        """Waits until a linearizable read from etcd has succeeded. The retries continue if the caller is cancelled."""
         await self._is_serving.wait()
         assert self._group is not None
         if self._reaching is None:
             self._is_reached.clear()
+            # The reads have their own task so that cancelling the caller does not cancel a read. The etcd client
+            # switches away from an unresponsive member only if the read reaches its timeout.
             self._reaching = self._group.create_task(self._reach(), name="reach etcd")
         await self._is_reached.wait()
 
@@ -206,9 +204,10 @@ class EtcdBackend(ExternalBackend):
     # Barriers
 
     def request_barrier(self, token: BarrierToken) -> None:
-        """Requests a linearizable read, whose result goes to `token`.
+        """Requests a linearizable read, and calls `token.barrier_reached` once this server has caught up with it.
 
-        All requests that arrive while a read is in flight share the next read.
+        If the read fails, `token.barrier_dropped` is called instead. All requests that arrive while a read is in flight
+        share the next read.
         """
         self._barriers.append(token)
         if not self._has_barrier_task:
@@ -254,7 +253,7 @@ class EtcdBackend(ExternalBackend):
     def _keep_up_with(self, revision: int) -> None:
         """Makes this server's zxid advance to `revision`, even if only keys outside the tree's prefix have changed.
 
-        A client may have seen that zxid on another server. This server refuses such a client until it has caught up.
+        Otherwise this server would refuse clients that have already seen that zxid on another server.
         """
         if revision > self._arrivals.delivered and not self._arrivals.missing:
             self._arrivals.wait(revision, _Barriers([]))
