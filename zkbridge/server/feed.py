@@ -68,9 +68,9 @@ class RevisionFeed(RevisionSink):
         self._awaited_sequence = 0
 
     def key_revisions(self) -> KeyRevisions | None:
-        """Returns the table for the latest revision of each etcd key, which the caller fills while it loads the tree.
+        """Returns the table that maps each etcd key to its latest revision, or None if the store is embedded.
 
-        Returns None unless the store is an external etcd, since no other store needs the table.
+        The caller fills the table while it loads the tree. Only a server on an external etcd needs the table.
         """
         return None
 
@@ -201,7 +201,7 @@ class RevisionFeed(RevisionSink):
         self.is_shutting_down = True
 
     async def wait_decided(self) -> None:
-        """Returns once every write that is in flight now has a result. Writes submitted later are not awaited."""
+        """Waits until all writes that were submitted before this call have succeeded or failed."""
         self._awaited_sequence = self._committer.last_sequence
         self._decided = asyncio.Event()
         self._wake_if_decided()

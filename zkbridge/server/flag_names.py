@@ -10,7 +10,7 @@ _WITH_SERVER_LINES: Final = {
     "--initial-advertise-peer-urls": "this server's server.N line",
     "--initial-cluster": "the list of server.N lines",
 }
-"""Replacements for etcd's peer flags in error messages. They apply if a zoo.cfg's server.N lines define the peers."""
+"""The texts that replace etcd's peer flags in error messages when the peers are configured in a zoo.cfg."""
 
 
 def with_own_flags(text: str, has_server_lines: bool) -> str:

@@ -47,7 +47,7 @@ async def load_tree(
 
 
 async def _catch_up(backend: Backend) -> bool:
-    """Retries a linearizable read until it succeeds. Afterwards the store's current revision can be read."""
+    """Waits until the store is up to date, by retrying a linearizable read until it succeeds. Always returns True."""
     while True:
         if await reach_barrier(backend):
             return True

@@ -1,13 +1,13 @@
 """The base class of the three ways to run a server (the modes). Only `app.open_mode` tests which mode is configured.
 
-| mode | store | which server writes | a session with very many ephemerals is closed |
+| mode | store | which server writes | how a session with very many ephemerals is closed |
 |---|---|---|---|
-| `standalone` | embedded, one member | the only server | by one transaction |
+| `standalone` | embedded, one member | the only server | in one transaction |
 | `ensemble` | embedded, replicated | the leader; followers forward | by revoking its etcd lease |
-| `external` | an etcd cluster | every server | by several transactions |
+| `external` | an etcd cluster | every server | in several transactions |
 
-Every other session is closed by one transaction. The first two modes commit writes with `OrderedCommitter`, and the
-third with `ExternalCommitter`.
+In all modes, a session with fewer ephemerals is closed in one transaction. Writes to an embedded store go through
+`OrderedCommitter`, and writes to an external etcd through `ExternalCommitter`.
 """
 
 from __future__ import annotations
@@ -172,10 +172,10 @@ class Mode(ABC):
         return {"session tracker": self.tracker.serve, "session expiry": self.serve_expiry, "reaper": self.reaper.serve}
 
     async def serve_expiry(self) -> None:
-        """Twice a tick, expires sessions and repairs the pzxids that are out of date in the store.
+        """Every half `tickTime`, expires sessions and updates stale pzxids in the store.
 
-        A parent's pzxid is out of date after a lease revocation has deleted an ephemeral child. In an ensemble, only
-        the leader does this work.
+        A znode's stored pzxid becomes stale when etcd deletes an ephemeral child by revoking a lease. In an ensemble,
+        only the leader does this work.
         """
         pause_s = self.state.config.tick_time_ms / 2000
         while True:

@@ -34,12 +34,10 @@ class StoreOutage:
         self._connections.disconnect_all()
 
     def end(self) -> None:
-        """Accepts clients again. Disconnects read-only clients, so that they reconnect in read-write mode.
-
-        Their sessions may also have expired during the outage.
-        """
+        """Accepts clients again. Disconnects read-only clients, so that they reconnect in read-write mode."""
         was_read_only = self._availability.is_read_only
         self._availability.change("")
         _log.warning("store_back_in_reach")
         if was_read_only:
+            # Reconnecting also shows a client whether its session has expired during the outage.
             self._connections.disconnect_all()

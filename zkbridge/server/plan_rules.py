@@ -20,9 +20,9 @@ class PlanRules:
         self.any_sasl_user: Final = any_sasl_user
 
     def apply_sasl_rule(self, forwarded: Credentials) -> Credentials:
-        """Returns the credentials of a request that another server forwarded, with `any_sasl_user` filled in.
+        """Returns a forwarded request's credentials with this server's `any_sasl_user` setting added.
 
-        `any_sasl_user` is a server setting, so the value comes from this server's configuration, not from the request.
+        The setting names a SASL user whose permissions apply to every SASL user. It is not forwarded with the request.
         """
         if not self.any_sasl_user:
             return forwarded

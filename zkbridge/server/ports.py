@@ -118,7 +118,7 @@ def _unavailable(host: str, port: int, remedy: str, error: OSError) -> OSError:
 def _connections_max(configured: int) -> int:
     """Increases the process's file descriptor limit as far as allowed, and returns how many clients may connect.
 
-    `configured` is the operator's limit on connections, or 0 for none. The result is lower if descriptors are scarce.
+    The result is the number of descriptors available for clients, but at most `configured` (0 means no limit).
     """
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft < hard:

@@ -1,7 +1,7 @@
 """Estimates the processing cost of requests, so that expensive work can be spread over event-loop iterations.
 
-`etcdcore.slicing` limits the time that such work takes from each iteration. Costs are in bytes, because decoding,
-validating and applying a request all take time in proportion to the request's length.
+Costs are in bytes, because the time to decode, validate and apply a request is proportional to its length. See
+`etcdcore.slicing` for each iteration's time budget.
 """
 
 from typing import Final
@@ -25,7 +25,7 @@ Each event-loop iteration builds its first large reply at once, and further larg
 
 
 def is_long_read(opcode: int) -> bool:
-    """Returns whether a read of this type can take long even if its request and its reply are short."""
+    """Returns True for the read opcodes that may be slow regardless of message size, such as getEphemerals."""
     return (
         opcode == opcodes.GET_EPHEMERALS
         or opcode == opcodes.MULTI_READ

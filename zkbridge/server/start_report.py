@@ -20,10 +20,10 @@ class WaitReport(NamedTuple):
 
 
 def report_wait(is_out_of_space: bool, unavailable_reason: str, is_catching_up: bool = False) -> WaitReport:
-    """Returns the log line that explains why startup has been waiting for the store for some seconds.
+    """Returns the log line that explains why startup is still waiting for the store.
 
-    `unavailable_reason` explains why the store's other members cannot be reached, and is empty if they can. Only a full
-    disk is logged as an error, since any other wait may end by itself.
+    `unavailable_reason` is why the other Raft members cannot be reached, or "" if they can. A full disk is reported as
+    an error. The other causes are not, since they may resolve themselves.
     """
     if unavailable_reason:
         return WaitReport("warning", "store_unreachable", unavailable_reason, REMEDY_UNREACHABLE)

@@ -116,8 +116,8 @@ class Namespaces:
 class ServerStatistics:
     """The counters and summaries of one server.
 
-    A latency is the time in milliseconds from reading a request to queueing its reply. A Prometheus counter must never
-    decrease. So `srst` does not clear such a counter, but records its value, and `mntr` shows the increase since then.
+    A latency is the time in milliseconds from reading a request to queueing its reply. Counters that are exported to
+    Prometheus never decrease, not even on `srst`. For these, `mntr` shows the increase since the last `srst`.
     """
 
     __slots__ = (
@@ -180,7 +180,11 @@ class ServerStatistics:
                 writes.record(change.path, 0)
 
     def reset(self, sent_by_open: int) -> None:
-        """Resets the statistics for `srst`. `sent_by_open` is the number of packets sent on the open connections."""
+        """Resets the statistics for `srst`.
+
+        `sent_by_open` is the number of packets sent so far on the connections that are still open. Those connections
+        keep their own counts, so this number is subtracted to make the server's total 0.
+        """
         self.received_count = 0
         self.sent_count = -sent_by_open
         for summary in (self.update_latency_ms, self.read_latency_ms, self.pauses_ms, self.load_ms):

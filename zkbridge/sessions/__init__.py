@@ -1,10 +1,14 @@
 """The state of client sessions on one server, and the authentication of connections.
 
-Start with `table`, which maps sessions to connections. `expiry` computes deadlines, `ids` generates session ids,
-`owners` decides which server expires a session, and `credentials` handles auth packets.
+The modules, in reading order:
+- `table`: the sessions and their connections
+- `expiry`: the sessions' deadlines
+- `ids`: the generation of session ids
+- `owners`: the choice of the server that expires a session
+- `credentials`: a connection's identities
 
-The package is pure: the caller supplies the monotonic time (`now_ms`) and the passwords. It may import tree.acl, types
-and errors.
+The package is pure: the caller supplies the monotonic time (`now_ms`) and the passwords. It may import `tree.acl`,
+`types` and `errors`.
 
 Invariants:
 1. A session never expires before it has been idle for its full timeout.

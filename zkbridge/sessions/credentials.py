@@ -171,7 +171,10 @@ def digest_id(user_and_password: str, algorithm: str = DIGEST_ALGORITHM_DEFAULT)
 
 
 def client_infos(credentials: Credentials) -> list[tuple[str, str]]:
-    """Returns the (scheme, user) pairs of a whoAmI reply. Password hashes are omitted, and `super` has no name."""
+    """Returns the (scheme, user) pairs of a whoAmI reply.
+
+    A digest id is listed without its password hash. For the scheme `super`, the user is an empty string.
+    """
     infos: list[tuple[str, str]] = []
     for scheme, identity in credentials.ids:
         if scheme == "digest":

@@ -1,9 +1,9 @@
 """Submits clients' writes to an external etcd.
 
-A write is validated against the in-memory tree, which does not include the writes in flight. So a connection's oldest
-request waits while a write in flight changes a key that the request reads. The writes directly behind it are submitted
-at once if they are independent, and etcd receives them in order. Any other request waits until it is the oldest. For
-example, in `set /a, set /b, set /b, get /b, set /c`:
+A write is validated against the in-memory tree, which does not include the writes in flight. So a write has to wait
+while a write in flight changes a key that its validation reads. A connection's consecutive writes that do not conflict
+are submitted together, and etcd receives them in order. Any other request waits until it is the oldest in its
+connection's queue. For example, in `set /a, set /b, set /b, get /b, set /c`:
 
 - The first two writes are submitted together. The second `set /b` is submitted when they are applied.
 - `set /c` is submitted when `get /b` is answered, so that the read cannot see a later write.
@@ -87,16 +87,17 @@ class ExternalWriteHandler(WriteHandler):
     def _send(self, owner: PipelineOwner, client: Connection, pending: Pending, is_head: bool) -> bool:
         """Validates one write and submits it to etcd. Returns False if the write has to wait.
 
-        `is_head` is True for the connection's oldest request. If that request conflicts with a write in flight, it is
-        retried when that write finishes. For a later request no retry is scheduled, because it is tried again as the
-        connection's queue advances.
+        `is_head` is True if the write is the oldest request in its connection's queue.
         """
         context = client.context
         assert context is not None
         if not pending.awaited_key and pending.opcode in CREATES:
+            # This detects a conflict between siblings cheaply. A malformed request may wait needlessly before it is
+            # refused.
             pending.await_key(context.keyspace.children_prefix + _parent_of_create(pending.frame))
         obstacle = self._committer.obstacle_at(pending.awaited_key)
         if obstacle is not None:
+            # Only the oldest request needs a callback. Later ones are retried as the queue advances.
             if is_head and pending.begin_wait():
                 self._committer.wait_behind(obstacle, obstacle.plan, ClientWaiter(owner, client, pending))
             return False
@@ -137,10 +138,7 @@ class ExternalWriteHandler(WriteHandler):
 
 
 def _parent_of_create(frame: bytes) -> bytes:
-    """Extracts the parent's path from an encoded create request, to detect conflicts between siblings cheaply.
-
-    For a malformed request the result is arbitrary, so such a request may wait needlessly before it is refused.
-    """
+    """Returns the parent's path from an encoded create request, or an arbitrary path if the request is malformed."""
     if len(frame) < _PATH:
         return b"/"
     path = frame[_PATH : _PATH + read_int(frame, _PATH - 4)]

@@ -1,7 +1,13 @@
 """Accepts clients and routes their requests.
 
-In reading order: `listener`, `handshakes`, `dispatcher`, `read_requests`, `sasl`, `four_letter_replies`,
-`tls_listener`.
+The modules, in reading order:
+- `listener`: the client port
+- `handshakes`: the rate limit on connect requests
+- `dispatcher`: the handling of each session's requests, in order
+- `read_requests`: the handlers of reads
+- `sasl`: SASL authentication
+- `four_letter_replies`: the sending of replies to four-letter words
+- `tls_listener`: the client ports that accept TLS
 
 The package may import `connection`, `sessions`, `writer` and `writes`, but not `standalone`, `ensemble` or `external`.
 """

@@ -11,9 +11,11 @@ Invariants:
    sent only after those writes have succeeded. If one of them fails, the request is validated again
    (docs/design.md#writes-in-flight).
 3. A request runs with the credentials that its connection had when the request arrived.
-4. A client's requests wait while the client does not read its replies. Expensive work also waits if the event-loop
-   iteration has used up its time (see `etcdcore.slicing`). Expensive work is a read for which `is_long_read` is true, a
-   big batch of replies or of waiting writes, and every large reply except the iteration's first.
+4. A client's requests wait while the client does not read its replies. Also, once an event-loop iteration has used up
+   its time budget (see `etcdcore.slicing`), this expensive work is postponed:
+   - a read for which `is_long_read` is true
+   - a big batch of replies or of waiting writes
+   - a large reply, if the iteration has already built one
 """
 
 from __future__ import annotations
@@ -63,9 +65,9 @@ _log = structlog.get_logger()
 
 READS_UNTIMED_MAX: Final = 16
 BYTES_UNTIMED_MAX: Final = 32 * 1024
-"""The most bytes of replies for which a batch of reads is recorded with latency 0, without reading the clock.
+"""The size limit for a batch of read replies whose latency is recorded as 0 ms instead of being measured.
 
-The batch must also have at most `READS_UNTIMED_MAX` replies. Such a batch takes less than a millisecond.
+A batch within this limit and within `READS_UNTIMED_MAX` replies takes less than a millisecond.
 """
 
 _BODY: Final = 8

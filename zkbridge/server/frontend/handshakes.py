@@ -40,7 +40,7 @@ class Handshakes:
         self._connections: Final = connections
         self._waiting: Final[OrderedDict[Connection, bytes]] = OrderedDict()
         self._taken_count = 0
-        """The number of connect requests processed since the last pause. While it is above 0, a timer is pending."""
+        """The number of connect requests processed in the current period of `PAUSE_S` seconds."""
 
     def receive(self, client: Connection, frame: bytes) -> None:
         """Processes or queues a connect request. Raises ProtocolError if the request is refused immediately."""
@@ -54,6 +54,7 @@ class Handshakes:
         self._waiting.pop(client, None)
 
     def _take(self, client: Connection, frame: bytes) -> None:
+        # A timer that resets the count is pending whenever the count is above 0.
         if not self._taken_count:
             asyncio.get_running_loop().call_later(PAUSE_S, self._take_slice)
         self._taken_count += 1

@@ -43,8 +43,8 @@ class FourLetterHandler(ABC):
     def answer(self, word: str, mask: bytes, is_secure: bool) -> bytes | Iterator[bytes]:
         """Returns the reply to a four-letter word. `mask` is the trace mask that follows the word `stmk`.
 
-        `is_secure` is True if the word arrived on the TLS-only port. Words that list connections, such as `cons`, then
-        list the connections of that port.
+        `is_secure` is True if the word arrived on the TLS-only port. In that case `cons` and similar words list the
+        TLS-only port's connections.
         """
 
     @abstractmethod
@@ -201,7 +201,7 @@ class Listener(ConnectionListener):
         self._connections.flush_dirty()
 
     def client_writable(self, client: Connection) -> None:
-        """Resumes a client's replies, which were paused because the socket was full or to serve other clients."""
+        """Resumes serving a client that was paused, either because its socket was full or to let other clients run."""
         if client.session is not None:
             self._dispatcher.resubmit(client)
         else:

@@ -48,9 +48,9 @@ _ADD_WATCH_DONE: Final = bytes(4)
 _ADD_WATCH_PERSISTENT: Final = 0
 _ADD_WATCH_RECURSIVE: Final = 1
 _NEVER_WATCHED: Final = "no path"
-"""An invalid path that replaces a null path in checkWatches and removeWatches, so that no watch is found.
+"""A placeholder for a null path in checkWatches and removeWatches. No watch can have this path.
 
-The request is not refused at once, because an invalid watcher type has to be reported in preference to NoWatcher.
+Such a request therefore fails with NoWatcher, but only after its watcher type has been validated.
 """
 
 COUNT_BYTES: Final = 4
@@ -197,10 +197,8 @@ class ReadRequests:
         return body if code == OK else RefusedAnswer(code, body)
 
     def _record_multi(self, request: MultiReadRequest, credentials: Credentials) -> None:
-        """Adds each read of a multiRead to the statistics of its top-level znode.
-
-        The znodes are looked up again, because the results are already encoded.
-        """
+        """Adds each read of a multiRead to the statistics of its top-level znode."""
+        # The results are already encoded, so the znodes are looked up again for their sizes.
         for _, operation in request.operations:
             path = operation.path
             if path is None:

@@ -25,7 +25,7 @@ _log = structlog.get_logger()
 NONCE_BYTES: Final = 30
 _BODY: Final = 8
 _ZXID: Final = 0
-"""The zxid in SASL replies, which are sent out of order."""
+"""The zxid in the header of a SASL reply. It is a constant, since the reply may overtake earlier replies."""
 
 
 @final

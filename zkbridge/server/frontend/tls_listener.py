@@ -1,8 +1,7 @@
 """Accepts TLS clients on a TLS-only port, or on a port shared with plaintext clients (detected by the first byte).
 
-The module uses `etcdcore.SecurePort`, as the port for etcd clients does. A client that is silent, is slow or sends
-garbage occupies only a socket until it is disconnected. After the TLS handshake, `Listener` handles the connection like
-a plaintext connection.
+`etcdcore.SecurePort` performs the TLS handshakes. A client that stalls or sends garbage during its handshake costs only
+a socket, until it is disconnected. After the handshake, `Listener` handles the connection like a plaintext connection.
 
 Source: ZooKeeper NettyServerCnxnFactory (CnxnChannelHandler, DualModeSslHandler, CertificateVerifier).
 """

@@ -1,7 +1,7 @@
 """Describes the process for `envi` and the AdminServer, under ZooKeeper's property names.
 
-Monitoring tools expect some of the Java properties, so all are present. For example, `java.version` is Python's
-version.
+The `java.*` properties are included because monitoring tools expect them. They have Python's values: for example,
+`java.version` is the Python version.
 """
 
 import getpass

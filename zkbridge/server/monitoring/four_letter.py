@@ -34,11 +34,9 @@ STANDALONE_SERVER_ID: Final = 0
 
 @final
 class LiveFourLetterHandler(FourLetterHandler):
-    """Answers four-letter words with the data of a `LiveStatus`.
+    """Answers four-letter words with the running server's status."""
 
-    The two classes are separate because mypyc allows only one compiled base class.
-    """
-
+    # This class is separate from `LiveStatus` because mypyc allows only one compiled base class.
     def __init__(self, status: LiveStatus, whitelist: frozenset[str]) -> None:
         self._status: Final = status
         self._whitelist: Final = whitelist

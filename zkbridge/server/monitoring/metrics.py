@@ -94,7 +94,7 @@ class ServerMetrics:
         self._initialized: Final = Summary()
 
     def reset(self) -> None:
-        """Handles `srst` for the metrics that are kept outside `ServerStatistics`."""
+        """Resets the metrics for the four-letter word `srst`. The caller resets `ServerStatistics` separately."""
         self._counted_before = {name: count for name, count, _ in self._counters()}
         self._exceeded_before = dict(self._replica.quotas.exceeded)
         watches = self._watches

@@ -11,9 +11,9 @@ class ClosePolicy:
     """
 
     def close_cost(self, session_id: int) -> float:
-        """Returns the cost of closing the session. One periodic expiry check closes sessions up to a total cost of 1.
+        """Returns the cost of closing the session, as a fraction of the work that one round of session expiry may do.
 
-        This default returns 0, so a check closes any number of sessions.
+        This default returns 0, so one round can close any number of sessions.
         """
         return 0.0
 

@@ -1,15 +1,15 @@
 """Expires sessions, and closes the sessions whose clients sent closeSession and disconnected at once.
 
 In an ensemble, only the leader does this work. One transaction closes a session: it deletes the ephemerals and the
-session's key, and updates the parent znodes. A `ClosePolicy` may end a very large session by revoking its lease
-instead.
+session's key, and updates the parent znodes. A `ClosePolicy` may end a session with very many ephemerals by revoking
+its etcd lease instead.
 
 Invariants:
 1. A session's lease is revoked after the transaction that closes the session.
-2. A failed close is retried until the session has ended, another server is the leader, or the client has reconnected to
-   another server, which then expires the session.
-3. A close that conflicted with another write is retried at once, as a client's write is. If it waited for the next
-   tick, only one of many closes that change the same parent would succeed in each tick.
+2. A failed close is retried until the session has ended or another server is responsible for expiring it. That server
+   is a new leader, or the server to which the client has reconnected.
+3. A close that conflicted with another write is retried at once, like a client's write. Otherwise, sessions with
+   ephemerals under the same parent would close at a rate of only one per tick.
 """
 
 from __future__ import annotations
@@ -83,10 +83,10 @@ class SessionExpirer(WriterTask):
             self._backend.revoke_lease(session_id)  # invariant 1
 
     def leases_expired(self, lease_ids: list[int]) -> list[int]:
-        """Returns the ids in `lease_ids` that belong to open sessions. The store must not revoke these expired leases.
+        """Given the ids of expired etcd leases, returns those that the store must keep because their sessions are open.
 
-        While a server runs, a session ends by its own timeout, not by its lease. The client may have reconnected and
-        negotiated a timeout that is longer than the lease's TTL.
+        A session's timeout can be longer than its lease's TTL, if the client negotiated a new timeout on reconnecting.
+        So a running server ends sessions only by their timeouts.
         """
         return [lease_id for lease_id in lease_ids if self._table.get(lease_id) is not None]
 
@@ -151,16 +151,14 @@ class SessionExpirer(WriterTask):
             self.write_close(session_id)
 
     def close_failed(self, plan: Plan) -> None:
-        """Called when a write has failed. If the write (`plan`) was to close a session, schedules a retry.
-
-        The retry is safe, because closing a session twice does no harm. A server that is no longer the leader does not
-        retry, since the client may have reconnected elsewhere.
-        """
+        """Called with a write (`plan`) that has failed. If the write was to close a session, schedules a retry."""
         if plan.opcode != opcodes.CLOSE_SESSION or self._table.get(plan.session_id) is None:
             return
         if self.is_writer:
+            # The retry is safe, because closing a session twice does no harm.
             self._to_close[plan.session_id] = None  # invariant 2
         else:
+            # A former leader does not retry, since the client may have reconnected elsewhere.
             self._table.reopened(plan.session_id, monotonic_ms())
 
 

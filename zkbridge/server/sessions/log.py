@@ -53,10 +53,9 @@ class SessionLog:
             _log.info("session_opened", session_id=hex_of(session_id), peer=peer, timeout_ms=timeout_ms)
 
     def only_counts_opened(self) -> bool:
-        """Counts an opened session without logging it, if this second's limit on such log lines is reached.
+        """If this second's log limit for opened sessions is reached, counts one more such session and returns True.
 
-        Returns True if it did so. Otherwise the caller has to call `opened`. The check saves the caller from formatting
-        a line that would not be logged.
+        On False, the caller must call `opened`. This lets the caller skip formatting values that would not be logged.
         """
         if self._opened < LINES_MAX:
             return False
@@ -64,10 +63,9 @@ class SessionLog:
         return True
 
     def only_counts_closed(self) -> bool:
-        """Counts a closed session without logging it, if this second's limit on such log lines is reached.
+        """If this second's log limit for closed sessions is reached, counts one more such session and returns True.
 
-        Returns True if it did so. Otherwise the caller has to call `closed`. The check saves the caller from formatting
-        a line that would not be logged.
+        On False, the caller must call `closed`. This lets the caller skip formatting values that would not be logged.
         """
         if self._closed < LINES_MAX:
             return False

@@ -116,9 +116,9 @@ class SessionMoves:
 
 @final
 class _LookupBarrier(BarrierToken):
-    """A callback that continues a client's reconnect when a linearizable read has completed.
+    """A callback that continues a client's reconnect after a linearizable read.
 
-    This server did not know the client's session. The read rules out that the server merely lagged.
+    It is used when this server does not know the client's session, since the server may only be lagging.
     """
 
     __slots__ = ("_moves", "_reconnecting")

@@ -31,9 +31,9 @@ def lease_ttl_s(timeout_ms: int, slack_ms: int) -> int:
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SessionApplicant(Attacher):
-    """The caller of `SessionOpener.open`, which is notified if the session could not be created.
+    """The callback interface through which `SessionOpener.open` reports that a session could not be created.
 
-    Success needs no callback, because the caller sees the new session when this server applies the write.
+    There is no callback for success: the new session appears when this server applies the write.
     """
 
     __slots__ = ()
@@ -63,7 +63,7 @@ class SessionOpener(ABC):
         """Moves a reconnecting client's session to this server. Answers the client once the result is applied."""
 
     def forward_close(self, session_id: int) -> None:  # noqa: B027  # only an ensemble has a writer elsewhere
-        """On a follower, forwards a closeSession to the leader after its client has disconnected without waiting."""
+        """On a follower, forwards a closeSession to the leader if its client has already disconnected."""
 
 
 @final

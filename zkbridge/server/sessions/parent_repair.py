@@ -2,10 +2,7 @@
 
 A revocation deletes the children's keys, but does not update the key that holds the parent's pzxid. A running server
 derives the new pzxid from the revocation's revision, but a server that loads the tree later cannot. So a separate
-write, the repair, stores the pzxid.
-
-The repair is best effort. A repair that conflicted with another write is retried at once, since at the next tick it
-would probably meet new conflicts.
+write, the repair, stores the pzxid. Repairs are best effort.
 """
 
 from __future__ import annotations
@@ -27,7 +24,7 @@ from zkbridge.tree.overlay import Overlay
 GUARDED_PARENTS_MAX: Final = 5
 """The most parent znodes whose pzxid one transaction updates on an external etcd.
 
-Each parent may need three compares, and etcd's `--max-txn-ops` may be as low as 16.
+At up to three comparisons per parent, the transaction fits even if etcd runs with `--max-txn-ops=16`.
 """
 GUARDED_WRITES_MAX: Final = 10
 """The most transactions that one periodic repair of pzxids submits to an external etcd."""
@@ -103,6 +100,7 @@ class ParentRepair(PendingWrite):
                     self._paths[change.path] = None
 
     def plan_again(self) -> None:
+        # The repair is retried at once, since a retry at the next tick would probably conflict with newer writes.
         self.repair()
 
     def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
@@ -118,9 +116,9 @@ class BulkParentRepair(ParentRepair):
             self._submit(self._next_batch())
 
     def _next_batch(self) -> list[str]:
-        """Returns the paths for the next transaction.
+        """Returns the paths of the znodes whose pzxid the next transaction updates.
 
-        A znode that a write in flight changes is left for later, so that it does not delay the whole transaction.
+        Znodes with a write in flight are left for later, because they would delay the whole transaction.
         """
         paths: list[str] = []
         length = 0

@@ -18,7 +18,7 @@ class TouchReporter:
         self._touched: dict[int, None] = {}
 
     def begin(self) -> None:
-        """Called when the server starts to accept clients, so that a subclass can start its timing from this moment."""
+        """Called when the server starts to accept clients. A subclass measures `silence_ms` from this moment."""
 
     def touch(self, session_id: int) -> None:
         """Records that the session's client was active."""
@@ -33,10 +33,10 @@ class TouchReporter:
         self._renew(self._take_touched())
 
     def silence_ms(self) -> int:
-        """Returns the age of the newest report of active sessions that the leader has acknowledged.
+        """Returns for how long the leader may have had no report of this follower's active sessions.
 
-        The leader may have expired any session with a shorter timeout. Returns 0 if this server expires sessions
-        itself, and so sends no reports.
+        Any session whose timeout is shorter than the result may have expired on the leader. Returns 0 if this server
+        expires sessions itself.
         """
         return 0
 

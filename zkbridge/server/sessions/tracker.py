@@ -1,8 +1,8 @@
 """Connects clients to their sessions, and keeps the in-memory session table consistent with the store.
 
-In the store, a session is an etcd lease and a key with the same id. Normally `expirer` ends an inactive session. If all
-servers are down, the lease's expiry ends the session. The lease is renewed only when the client sends data, so a
-session ends even if this server has lost track of it.
+In the store, a session is an etcd lease and a key with the same id. Normally the `expirer` module ends an inactive
+session. The lease is the fallback: it is renewed only when the client sends data, so it expires if all servers are down
+or this server loses track of the session.
 
 Invariant: a session is opened, moved or ended when this server applies the store's revision, never before.
 """
@@ -119,9 +119,8 @@ class SessionTracker(SessionApplicant):
     def _serve_read_only(self, client: Connection, request: ConnectRequest) -> None:
         """Connects a read-only client while there is no quorum.
 
-        A new session is not written to the store, and ends with its connection. The client may also reconnect to an
-        existing session, although the servers that have the quorum may expire that session meanwhile. ZooKeeper
-        differs: in read-only mode it accepts only local sessions.
+        A new session exists only in this server's memory, and ends with its connection. Unlike in ZooKeeper, the client
+        may also resume a regular session. The servers that have a quorum may still expire that session.
         """
         if request.session_id != 0:
             self.attach_here(client, request)
@@ -188,7 +187,7 @@ class SessionTracker(SessionApplicant):
     def set_server_id(self, server_id: int) -> None:
         """Sets this server's id, which becomes the first byte of each new session id.
 
-        The servers that share an external etcd each claim a unique id there at startup.
+        With an external etcd, each server reserves a unique id in etcd at startup.
         """
         self._owners.set_own_name(str(server_id))
         self._ids = SessionIds(server_id, wall_ms())

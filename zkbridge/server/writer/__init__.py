@@ -2,5 +2,10 @@
 
 A server that may write is called the writer. In an ensemble, the writer is the leader.
 
-In reading order: `role`, `format_mark`, `reaper`. The package imports no other subpackage of `server`.
+The modules, in reading order:
+- `role`: how a server becomes the writer
+- `format_mark`: the task that writes the data format's version into a new store
+- `reaper`: the task that deletes empty containers and expired TTL znodes
+
+The package imports no other subpackage of `server`.
 """

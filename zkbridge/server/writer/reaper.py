@@ -106,10 +106,7 @@ class Reaper(WriterTask):
 
 @final
 class _Deletion(PendingWrite):
-    """Receives the result of deleting a container or TTL znode.
-
-    If the deletion conflicted with another write, it is retried at once, since the next scan could conflict again.
-    """
+    """A callback for the deletion of a container or TTL znode. After a write conflict, it retries the deletion."""
 
     __slots__ = ("_path", "_reaper")
 
@@ -124,6 +121,7 @@ class _Deletion(PendingWrite):
         pass
 
     def plan_again(self) -> None:
+        # The deletion is not left to the next scan, where it could conflict with a newer write.
         self._reaper.reap(self._path)
 
     def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:

@@ -1,12 +1,11 @@
 """Decides when this server may write to the store. A server that may write is called the writer.
 
 With an embedded store, only the Raft leader may write. A new leader first writes a unique value, which contains its
-member id, to a special etcd key (the fence key). That write is called a take-over. The server is the writer from the
-moment the take-over is applied.
+member id, to a special etcd key (the fence key). That write is called a take-over. A server has three states:
 
-    IDLE --becomes leader--> TAKING --take-over applied--> HELD
-      ^                        ^---take-over dropped, or an etcd client has changed the fence key
-      '---- loses the leadership, from any state
+- Not the leader. A server returns to this state whenever it loses the leadership.
+- Taking over: the server is the leader, but its take-over is not applied yet. A failed take-over is retried.
+- The writer: the take-over is applied. If an etcd client changes the fence key, the server takes over again.
 
 A standalone server is always the leader. Only the writer expires sessions, deletes containers and repairs pzxids that
 are out of date in the store.
@@ -65,11 +64,10 @@ class WriterRole(ABC):
 
     @abstractmethod
     async def acquire(self) -> bool:
-        """Waits until this server has the right to write to the store, or until another server is known to be the
-        leader.
+        """Tries to obtain the right to write to the store. Call this only after the tree is loaded.
 
-        Returns False if the write with which this server claims that right has failed. The caller can then try again.
-        The tree must be loaded before the call.
+        Returns True once this server has that right, or another server is known to be the leader. Returns False if the
+        attempt has failed, in which case the caller can try again.
         """
 
 
@@ -86,7 +84,7 @@ def writer_of(fence_value: bytes) -> int:
 
 @final
 class WritePermit:
-    """A shared flag that is set while this server is the Raft leader. Only `FencedRole` changes the flag."""
+    """Holds `may_write`, which is True while this server is the Raft leader. Only `FencedRole` changes the value."""
 
     __slots__ = ("may_write",)
 
@@ -172,11 +170,12 @@ class FencedRole(WriterRole):
             self._take_back()
 
     def fence_seen(self, value: bytes) -> None:
-        """Restores the fence key, which holds the leader's id, if an etcd client has overwritten it.
+        """Called with the current value of the fence key, the etcd key that holds the leader's id.
 
-        Only the leader does so. It must not wait until one of its own writes fails: it may have nothing to write, and
-        the followers need the key to know where to forward their writes.
+        If this server is the leader and an etcd client has overwritten the key, the server writes its id again.
         """
+        # The leader cannot rely on a failed write to detect the change, since it may have nothing to write. The
+        # followers need the key to know where to forward their writes.
         if self._is_held and value != self._committer.fence_value:
             self._committer.lose_fence()
             self._take_back()
@@ -187,9 +186,9 @@ class FencedRole(WriterRole):
         self.take_over()
 
     def store_writable(self) -> None:
-        """Resumes writing after the disk was full, and notifies each `WriterTask`.
+        """Called when the disk is no longer full. Notifies each `WriterTask` that it can write again.
 
-        If the full disk has cost this leader its right to write, the leader first claims that right again.
+        If this leader lost its right to write while the disk was full, it first claims that right again.
         """
         self.store_progressed()
         if self._is_held:
@@ -209,18 +208,18 @@ class FencedRole(WriterRole):
     # Changes of leader
 
     def is_under(self, fence_value: bytes) -> bool:
-        """Returns whether this server is the leader, and `fence_value` identifies its current period as the leader.
+        """Returns True if this server is the leader and `fence_value` is its latest value for the fence key.
 
-        Each new leader writes a unique value to an etcd key, the fence key. A follower sends that value with its
-        forwarded requests, to show which leader they are meant for. The result can be True before the leader has
-        applied its own write of the value.
+        The fence key is the etcd key to which each new leader writes a unique value. Followers send that value with
+        forwarded requests, to identify the intended leader. The value matches even while the leader's write of it is
+        still in flight.
         """
         return self._permit.may_write and fence_value == self._committer.fence_value
 
     def may_begin(self) -> None:
-        """Begins to take over as the one server that may write to the store.
+        """Claims the right to write to the store.
 
-        Called when this server is the Raft leader and has applied all earlier log entries.
+        Called when this server has become the Raft leader and has applied all earlier log entries.
         """
         if not self._permit.may_write:
             self._permit.change(may_write=True)
@@ -234,7 +233,7 @@ class FencedRole(WriterRole):
             self._end_tasks()  # Requests may also be waiting for a take-over in flight.
 
     def other_leads(self) -> None:
-        """Makes `acquire` return, because another server is the leader."""
+        """Called when another server is known to be the leader. Wakes a caller that waits in `acquire`."""
         self._is_known.set()
 
     def _end_tasks(self) -> None:

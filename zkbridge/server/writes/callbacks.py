@@ -167,10 +167,9 @@ class UnconfirmedReply(PendingWrite):
 
 @final
 class ClientWaiter(PendingWrite):
-    """A callback that retries a client's request when the write in flight that blocks the request has finished.
+    """A callback that retries a client's request after a conflicting write has finished.
 
-    A request needs only one such callback at a time, so create it only if `Pending.begin_wait` returns True. The
-    callback itself sends no reply, because the request may already have been submitted by the time it runs.
+    Create one only if `Pending.begin_wait` returns True, so that a request has at most one at a time.
     """
 
     __slots__ = ("_client", "_owner", "_pending")
@@ -187,6 +186,7 @@ class ClientWaiter(PendingWrite):
         pass
 
     def plan_again(self) -> None:
+        # No reply is sent here, because the request may have been submitted to the store in the meantime.
         self._pending.end_wait()
         self._owner.resubmit(self._client)
 

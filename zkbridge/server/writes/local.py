@@ -100,7 +100,10 @@ class LocalWriteHandler(WriteHandler):
         return True
 
     def _answer_view(self, owner: PipelineOwner, client: Connection, pending: Pending, code: int, body: bytes) -> None:
-        """Answers a request that changes nothing, once the writes in flight on which the reply depends are applied."""
+        """Answers a write request that changes nothing, such as a create that fails with NodeExists.
+
+        If the result depends on writes in flight, the reply is delayed until those writes are applied.
+        """
         pending.mark_refused(code, body, is_ready=False)
         if self._committer.confirm(UnconfirmedReply(owner, client, pending)):
             pending.mark_ready(body)
