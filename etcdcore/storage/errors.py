@@ -50,9 +50,9 @@ class WalClosed(StorageError):
 class DiskFull(StorageError):
     """The disk has no space for the WAL. Appended records stay queued in order, and the WAL writer retries them.
 
-    If `blocked` is True, queued records are waiting for space. If `blocked` is False, only the preallocation of the
-    next segment failed. The current segment still has space for the writes in flight, but the member should refuse new
-    writes.
+    - `blocked` is True: queued records are waiting for space.
+    - `blocked` is False: only the preallocation of the next segment failed. The writes in flight still fit into the
+      current segment, but the member should refuse new writes.
     """
 
     def __init__(self, path: Path, needed_bytes: int, blocked: bool) -> None:

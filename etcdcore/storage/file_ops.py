@@ -79,10 +79,9 @@ class FileOps(ABC):
 
     @abstractmethod
     def drop_cache(self, descriptor: int) -> None:
-        """Flushes the file and evicts it from the page cache, so that the kernel's view of the file matches the disk.
+        """Flushes the file and evicts it from the page cache, so that later reads come from the disk.
 
-        If the kernel earlier failed to write a page to the disk, reading that page may fail after this call.
-        Overwriting the whole page makes it readable again.
+        A page that the kernel earlier failed to write may then be unreadable until the whole page is overwritten.
         """
 
     @abstractmethod

@@ -25,7 +25,10 @@ SendRequest = Callable[[int, int, bytes, int, int], int]
 The function returns 0 or an errno. A request with empty data makes the WAL thread return from C to Python.
 """
 Serve = Callable[[int, int, int], int]
-"""The C function `serve(request_pipe, result_pipe, timeout_ms)`. A timeout of -1 means none."""
+"""The C function `serve(request_pipe, result_pipe, timeout_ms)`, which executes WAL write requests from a pipe.
+
+A timeout of -1 means no timeout.
+"""
 
 
 @final
@@ -66,7 +69,7 @@ class GilFreeWrites:
         self.results, self._results_in = os.pipe()
         """The descriptor that becomes readable when a write is durable."""
         self._data = b""
-        """Keeps the data of the write in flight alive, since the C code reads it without copying."""
+        """The data of the write in flight. The C code reads it without copying, so it must not be garbage-collected."""
         self._is_closed = False
 
     def begin(self, descriptor: int, data: bytes, offset: int) -> None:

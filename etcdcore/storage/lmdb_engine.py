@@ -48,13 +48,12 @@ REWRITTEN_NAME: Final = "rewritten"
 """The directory in which a new data file, empty or defragmented, is built and synced before it is renamed."""
 
 _APPENDED_BYTES_MAX: Final = 1 << 16
-"""Appends are buffered up to this many bytes. One bulk call costs half as much as a call for each record."""
+"""The size of the buffer for appended records. Passing them to LMDB in one call costs half as much as one by one."""
 
 _PIN_ATTEMPTS_MAX: Final = 1000
-"""The limit on attempts to read the meta page of LMDB's latest commit.
+"""The limit on attempts to read the meta page of LMDB's latest commit, which newer commits may overwrite meanwhile.
 
-An attempt fails if newer commits overwrite the page meanwhile. That is rare, because commits happen every 100 ms and an
-attempt takes microseconds. Needing more than two attempts would be a bug.
+Two attempts should always be enough: an attempt takes microseconds, and commits happen every 100 ms.
 """
 
 _Pairs = Iterator[tuple[bytes, bytes]]
@@ -64,11 +63,11 @@ _Pairs = Iterator[tuple[bytes, bytes]]
 class LmdbEngine(Engine):
     """A storage engine that keeps its LMDB database in the directory `path`, which is created if missing.
 
-    Opening reverts the database to its last synced commit, and sets `restored` if that discarded later commits. It
-    raises EngineError or EngineCorrupt.
+    The constructor reverts the database to its last synced commit. The attribute `restored` is True if later commits
+    were discarded. Raises EngineError or EngineCorrupt.
 
-    `map_bytes` limits the size of the database. Tests pass `file_ops` to interrupt the installation of a leader's
-    snapshot at each step.
+    `map_bytes` limits the size of the database. `file_ops` lets tests inject failures while a leader's snapshot is
+    installed.
     """
 
     def __init__(self, path: str, map_bytes: int = MAP_BYTES_DEFAULT, file_ops: FileOps | None = None) -> None:
@@ -76,7 +75,7 @@ class LmdbEngine(Engine):
         self._ops: Final[FileOps] = OsFileOps() if file_ops is None else file_ops
         self._map_bytes: Final = map_bytes
         self._in_use: Final = RLock()
-        """Keeps the LMDB environment from being reopened with a larger memory map while a thread syncs or copies it."""
+        """The lock that a thread holds while it syncs or copies the database. Enlarging the memory map needs it too."""
         self._sync_failure = ""
         try:
             make_private_directory(self._path)
@@ -227,11 +226,11 @@ class LmdbEngine(Engine):
             self._grow_if_due()
 
     def _grow_if_due(self) -> None:
-        """Enlarges the memory map if the file has used up half of the headroom, the part of the map beyond the file.
+        """Enlarges LMDB's memory map once the data file has grown into half of the map's spare space.
 
-        Enlarging closes all transactions, so it is postponed while a read-only snapshot is open or another thread syncs
-        or copies the database. Once three quarters of the headroom are used, this method closes the snapshots and waits
-        for that thread.
+        Enlarging closes all transactions. It is therefore postponed while a read-only snapshot is open, or while
+        another thread syncs or copies the database. Once three quarters of the spare space are used, this method closes
+        the snapshots and waits for the other thread.
         """
         left_bytes = self._mapped_bytes - self._committed_bytes()
         if left_bytes > self._headroom_bytes // 2:

@@ -1,12 +1,14 @@
 """Opens LMDB environments with a memory map that fits into the address space of the process.
 
-The map reserves addresses, not memory or disk, and the file cannot outgrow it. Usually it is far larger than any store.
-Under `ulimit -v`, or on a kernel with few address bits, it covers only the file plus some headroom. The engine then
-reopens the environment with a larger map before the headroom is used up.
+The map reserves addresses, not memory or disk, and the data file cannot outgrow it. Usually the map is far larger than
+any store. Under `ulimit -v`, or on a kernel with few address bits, the map covers only the file plus some headroom for
+growth. The engine reopens the environment with a larger map before the headroom is used up.
 
-Example: `ulimit -v` is 2 GiB, the process uses 0.4 GiB and the file has 0.2 GiB. That leaves 1.4 GiB, a quarter of
-which becomes headroom, so the map has 0.55 GiB. The rest stays free for the heap and for the map of an incoming
-snapshot.
+Example, in GiB. The remaining addresses stay free for the heap and for the map of an incoming snapshot.
+
+    unused addresses   2 (`ulimit -v`) - 0.4 (process) - 0.2 (file) = 1.4
+    headroom           1.4 / 4 = 0.35
+    map                0.2 (file) + 0.35 = 0.55
 """
 
 import resource
@@ -23,15 +25,15 @@ from etcdcore.storage.synced_state import DATA_FILE_NAME
 MAP_BYTES_DEFAULT: Final = 1 << 40
 HEADROOM_BYTES_MIN: Final = 16 << 20
 _HEADROOM_BYTES_LIMITED: Final = 1 << 30
-"""Under `ulimit -v`, the most by which the memory map may exceed the data file. This leaves addresses for the heap.
+"""Under `ulimit -v`, the limit on the space mapped beyond the end of the data file. It leaves addresses for the heap.
 
-If the file is larger than this value, the map may be up to twice the size of the file instead.
+For a data file larger than this, the file's size is the limit instead.
 """
 _HEADROOM_SHARE: Final = 4
 _RETRY_SHARE: Final = 8
-"""The factor by which the headroom (the part of the memory map beyond the file) shrinks after a failed mmap.
+"""After a failed mmap, the space requested beyond the end of the data file is divided by this number for the retry.
 
-Merely halving it would let the next attempt take most of the largest free address range.
+With a divisor of 2, the retry could take most of the largest free address range.
 """
 _ALIGNMENT_BYTES: Final = 1 << 20
 _STATM: Final = Path("/proc/self/statm")

@@ -56,7 +56,8 @@ class SegmentName:
     def seed(self) -> int:
         """The initial CRC value for this segment's records. It depends on the random salt in the file name.
 
-        Clients do not know the salt, so a client's value cannot imitate a record (`wal_records`, invariant 2).
+        Clients do not know the salt, so recovery cannot mistake a value that a client stored for a WAL record
+        (`wal_records`, invariant 2).
         """
         return crc32(self.text.encode())
 
@@ -83,9 +84,9 @@ def list_segments(file_ops: FileOps, directory: Path) -> list[SegmentName]:
 
 
 def position_of(segments: Sequence[SegmentName], first_wanted: LogIndex) -> int:
-    """Returns the position of the WAL segment at which reading must start to get all entries from `first_wanted` on.
+    """Returns the index in `segments` of the first WAL segment needed to read the log from entry `first_wanted` on.
 
-    That is the last segment that starts at or before `first_wanted`. The result is -1 if that segment was removed.
+    That is the last segment that starts at or before `first_wanted`. Returns -1 if that segment was removed.
     """
     # Search backwards: if Raft overwrote the tail of the log, a later segment may start at a lower index.
     # The segments before the result hold only older or overwritten entries.
@@ -97,7 +98,10 @@ def position_of(segments: Sequence[SegmentName], first_wanted: LogIndex) -> int:
 
 @final
 class SegmentWrite:
-    """The bytes to write at one offset of one WAL segment file. The first write to a segment also starts its file."""
+    """The bytes to write at one offset of one WAL segment file.
+
+    If `name` is a new segment, `SegmentFiles.write` first switches to a new file with that name.
+    """
 
     __slots__ = ("name", "offset", "parts")
 
@@ -276,10 +280,10 @@ class SegmentFiles:
         self._allocated = self._segment_bytes
 
     def discard_failed_write(self, offset: int) -> None:
-        """Truncates the current segment at `offset`, where a write began that ran out of disk space.
+        """Undoes a write that ran out of disk space, by truncating the current segment at `offset`, where it began.
 
-        A restart then finds no half-written record. The retry also gets new pages and blocks, not the ones that the
-        kernel failed to write. Raises WalWriteFailed.
+        A restart then finds no half-written record, and a retry does not reuse the cached pages and disk blocks of the
+        failed write. Raises WalWriteFailed.
         """
         try:
             self._file_ops.truncate(self._descriptor, offset)

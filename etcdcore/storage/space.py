@@ -27,7 +27,7 @@ class SpacePlan:
         # A power of two, so that most restarts choose the same size.
         self._share_bytes: Final = 1 << (share_bytes.bit_length() - 1)
         self.reserve_bytes: Final = min(2 * self._share_bytes, RESERVE_BYTES_MAX)
-        """The disk space that is reserved for the WAL. Writing a snapshot or a backup fails rather than leave less."""
+        """The free disk space kept for the WAL. Writing a snapshot or a backup fails if it would use this space."""
 
     def fit(self, log_bytes: int) -> int:
         """Caps a configured WAL size, such as the segment size, at about a sixteenth of the usable disk space."""

@@ -2,9 +2,9 @@
 
     synced.meta: 36 ignored bytes | the meta page
 
-Later commits are never used after a restart, even if they are readable. After a failed write-back, Linux marks the
-pages clean and keeps them cached without ever writing them. It reports the error only once, perhaps to a process that
-has since died. A new process cannot distinguish such pages from durable ones.
+A restart discards all unsynced commits, even readable ones, because their pages may exist only in the page cache. If
+Linux fails to write a page, it marks the page clean and never retries. It reports the error only once, perhaps to a
+process that has since died. A new process cannot distinguish such a page from a durable one.
 
 Invariants:
 1. synced.meta describes a commit of the adjacent data file whose pages are all durable.
@@ -22,10 +22,10 @@ DATA_FILE_NAME: Final = "data.mdb"
 SYNCED_FILE_NAME: Final = "synced.meta"
 
 PREFIX: Final = b"0" * 36
-"""The first 36 bytes of the file synced.meta. This release ignores them, but earlier releases read a boot id there.
+"""A placeholder at the start of the file synced.meta, where earlier releases expect the machine's boot id.
 
-An earlier release reverts LMDB to the last synced commit only if that id shows that the machine has rebooted. Zeros
-match no real boot id, so after a downgrade the earlier release always reverts.
+This release ignores it. After a downgrade, the zeros make an earlier release assume a reboot, so that it also reverts
+LMDB to the last synced commit.
 """
 
 # The layout of LMDB 0.9 on 64-bit systems.
@@ -63,9 +63,9 @@ def remove_synced_state(directory: Path) -> None:
 
 
 def restore_synced_state(directory: Path) -> bool:
-    """Reverts the closed data file to its last synced commit, by writing the saved meta page into both meta slots.
+    """Reverts the closed LMDB file to its last synced commit, by overwriting its two meta pages with the saved one.
 
-    Returns True if that discarded later commits. Raises OSError or EngineCorrupt.
+    Returns True if later commits were discarded. Raises OSError or EngineCorrupt.
     """
     synced = directory / SYNCED_FILE_NAME
     if not synced.exists():

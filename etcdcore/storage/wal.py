@@ -110,7 +110,10 @@ class WalGroup:
         self.obsolete_segments: Final[list[SegmentName]] = []
         """The segment files to remove once this batch of WAL records is durable."""
         self.token: int | None = None
-        """The caller's number for the last append in this batch. It is reported back once the batch is durable."""
+        """The sequence number that the caller gave the last append in this batch, or None if there is none to report.
+
+        The `on_durable` callback receives the number once the batch is durable.
+        """
         self.must_sync = False
         self.byte_count = 0
 
@@ -160,8 +163,7 @@ class Wal:
     ) -> "Wal":
         """Creates a new WAL in `directory`, which is created if missing and must hold no segment.
 
-        Raises WalWriteFailed. Unlike later writes, the creation is not retried on a full disk, and raises that error
-        too.
+        Raises WalWriteFailed for any I/O error. Unlike an append, the creation is not retried on a full disk.
         """
         ops = OsFileOps() if file_ops is None else file_ops
         name = SegmentName(0, LogIndex(1), new_salt())
@@ -318,10 +320,10 @@ class _WalReader:
         return wal, contents
 
     def _read_tail(self, segments: list[SegmentName]) -> tuple[SegmentScan, bytes]:
-        """Returns the parsed records and the raw bytes of the last segment.
+        """Returns the parsed records and the raw bytes of the last WAL segment.
 
-        If a crash left the last segment without its header records, that file is deleted and removed from `segments`.
-        The previous segment is then returned.
+        If a crash left the last segment without its header records, this method deletes the file, removes it from
+        `segments`, and reads the segment before it instead.
         """
         name = segments[-1]
         path = self._directory / name.text

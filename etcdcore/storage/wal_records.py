@@ -20,8 +20,8 @@ Invariants:
 2. A record is valid only at the offset where it was written. The seed includes a random salt that clients do not know,
    so bytes in a client's value are never mistaken for a record.
 
-etcd only chains its checksums. There, no record after a lost one can be verified, and only zeroed sectors distinguish a
-torn write from corruption.
+Each record can be verified on its own. In etcd's WAL, a checksum depends on all earlier records, so etcd cannot verify
+the records after a lost one, and can recognize a torn write only by its zeroed sectors.
 """
 
 import struct
@@ -183,9 +183,10 @@ def find_corruption(data: bytes, seed: int, scan: SegmentScan) -> str | None:
 def _has_missing_sector(data: bytes, start: int, end: int) -> bool:
     """Returns True if some disk sector in `data[start:end]` is all zeros, which means that it was never written.
 
-    Only the bytes from `start` on count in the first sector. A record starts there with nonzero magic bytes, so a
-    single flipped bit cannot turn those bytes into zeros.
+    `start` is the offset of a WAL record.
     """
+    # The first sector is checked only from `start` on. The record there begins with nonzero magic bytes, so a single
+    # flipped bit cannot turn that part into zeros.
     at = start
     while at < end:
         sector_end = (at // SECTOR_BYTES + 1) * SECTOR_BYTES

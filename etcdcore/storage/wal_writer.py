@@ -162,7 +162,10 @@ class WalWriter:
                 self._submit(self._pending, True, None)
 
     def flush_if_idle(self) -> None:
-        """Writes the buffered records that did not need a sync, if the WAL was not written since the previous call."""
+        """Writes and syncs the records that were appended without `must_sync`, if the WAL is idle.
+
+        Call this periodically. The WAL is idle if nothing was written since the previous call.
+        """
         with self._lock:
             is_idle = self._is_idle and self.group_count == self._flush_group_count
             self._flush_group_count = self.group_count
@@ -170,7 +173,7 @@ class WalWriter:
                 self._submit(self._pending, True, None)
 
     def retry(self) -> None:
-        """Retries the writes that failed on a full disk now, without waiting for the retry interval."""
+        """Makes the writer thread retry at once after a full disk, without waiting for the retry interval."""
         self._wake()
 
     async def close(self) -> None:
@@ -408,11 +411,10 @@ class WalWriter:
             self._loop.call_soon_threadsafe(self._on_failure, full)
 
     def _token_with_unsynced(self, token: int | None) -> int | None:
-        """Returns the append number (token) to report as complete after a WAL write has finished.
+        """Returns the sequence number of the last append that counts as complete now that a WAL write has finished.
 
-        Normally that is `token`, the number of the last append in the write. But if only appends that need no sync were
-        queued during the write, they need not wait, and the number of the last one is returned. The caller holds the
-        lock.
+        `token` is the number of the last append in that write. The appends that were queued during the write count as
+        complete too, provided that none of them needs a sync. The caller holds the lock.
         """
         pending = self._pending
         if pending.token is not None and not pending.must_sync:

@@ -17,7 +17,7 @@ _WAIT_BEFORE: Final = 1
 _WRITE: Final = 2
 _WAIT_BEFORE_WRITE_AND_WAIT_AFTER: Final = 7
 _CLEAN_S: Final = 0.0001
-"""If flushing one range of the file took less time than this, the range had no dirty pages."""
+"""A time threshold. If a piece of a file is flushed faster than this, it had no dirty pages and no pause follows."""
 _PAUSE_S_MAX: Final = 0.02
 
 WriteRange = Callable[[int, int, int, int], int]

@@ -1,4 +1,8 @@
-"""Reads PEM files (`pem`), builds TLS contexts (`context`) and manages a port's certificates (`certificates`).
+"""TLS for the client and peer ports.
 
-zkbridge shares `pem` and `context`. The package imports only `config`, `logs`, `storage` and `text_files`.
+- `pem`: the reader of PEM files, also used by zkbridge
+- `context`: the builder of TLS contexts, also used by zkbridge
+- `certificates`: a port's certificates, with reloading and checks of the client's certificate
+
+The package imports only `config`, `logs`, `storage` and `text_files`.
 """

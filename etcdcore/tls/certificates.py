@@ -1,8 +1,11 @@
 """Builds the TLS contexts of a server's ports and of its peer connections from a `TlsConfig`.
 
-As in etcd, certificates and revocation lists are reloaded when their files change, so rotation needs no restart, and a
-trusted CA file alone makes client certificates mandatory. `ServerTls.check_client` checks revoked serial numbers and
-allowed names, which OpenSSL does not. It runs after the handshake and before any data is read.
+Two rules follow etcd:
+- Certificates and revocation lists are reloaded when their files change, so rotation needs no restart.
+- If a trusted CA file is configured, clients must present a certificate.
+
+`ServerTls.check_client` rejects a certificate that is revoked or whose name is not allowed, which OpenSSL does not
+check here. It runs after the handshake and before any data is read.
 """
 
 import datetime
@@ -34,12 +37,12 @@ _log = get_logger()
 ALPN_PROTOCOLS: Final = ("h2", "http/1.1")
 _VERSIONS: Final = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
 _SNI_NAMES: Final[ContextVar[list[str] | None]] = ContextVar("SNI names", default=None)
-"""Receives the server name (SNI) that the client sends in the current task's TLS handshake.
+"""The list that records the server name (SNI) from the current task's TLS handshake, or None if not recording.
 
-After a failed handshake there is no SSLObject from which the name could be read.
+The list is needed because a failed handshake leaves no SSLObject to read the name from.
 """
 _NOT_ALLOWED: Final = "client certificate authentication failed"
-"""etcd's error text for a certificate without an allowed name.
+"""etcd's error text for a certificate whose name is not among the configured allowed names.
 
 Despite the word "client", etcd also uses the text for the server certificate of an outgoing peer connection.
 """
@@ -86,9 +89,9 @@ class ServerTls:
         return name
 
     def handshake_began(self) -> list[str]:
-        """Returns a list to which the current task's next TLS handshake appends the requested server name (SNI).
+        """Starts recording the server name (SNI) that the client sends in the current task's next TLS handshake.
 
-        The name is thus available even if the handshake fails.
+        Returns an empty list, to which the name is added even if the handshake fails.
         """
         names: list[str] = []
         _SNI_NAMES.set(names)

@@ -1,9 +1,9 @@
 """Builds every TLS context of zkbridge and etcdcore, so that all ports and clients accept the same certificates.
 
-A server's context also captures the TLS alert ("certificate required", "unknown CA") of a failed handshake. OpenSSL
-writes the alert to its output buffer, but asyncio and uvloop close the socket without sending that buffer, so the
-client would see only a broken connection. The task that awaits a handshake calls `capture_alert` first, and after a
-failure sends the captured alert on a duplicate of the socket.
+After a failed handshake, asyncio and uvloop close the socket without sending OpenSSL's TLS alert ("certificate
+required", "unknown CA"). The client would see only a broken connection. So a server sends the alert itself:
+1. It calls `capture_alert` in the task that is about to await the handshake.
+2. If the handshake fails, it sends the captured alert on a duplicate of the socket.
 """
 
 import os
@@ -20,7 +20,7 @@ __all__ = ["CapturedAlert", "TellingContext", "capture_alert", "make_context"]
 
 
 class CapturedAlert:
-    """Receives the TLS alert of a failed handshake in `data`."""
+    """A holder for the TLS alert of a failed handshake. `data` has the alert's bytes, and is empty until then."""
 
     __slots__ = ("data", "outgoing")
 

@@ -5,9 +5,13 @@ its peers have opened. So two members never have to agree on which of two connec
 
     PeerTransport.send -> Peer -> OutgoingLink -> (network) -> IncomingLink -> PeerInbox.messages_received
 
-Start with `transport`. `peer` manages one other member, `outgoing` and `incoming` are the two ends of a connection, and
-`snapshot_transfer` uses separate connections. `hello`, `frames` and `batches` define the wire format. May import rpc,
-member, snapshot, tls and the layers below them.
+- `transport`: the set of peers and the routing of messages (start reading here)
+- `peer`: the two connections with one other member
+- `outgoing`, `incoming`: the two ends of a connection
+- `snapshot_transfer`: the transfer of snapshots, on separate connections
+- `hello`, `frames`, `batches`: the wire format
+
+The package may import rpc, member, snapshot, tls and the layers below them.
 
 Invariants:
 1. Nothing blocks and every queue is bounded. Beyond a bound, messages are dropped and the peer is reported unreachable.

@@ -11,7 +11,7 @@ from etcdcore.config.urls import Url, parse_url
 from etcdcore.rpc.listener import CERTIFICATE_REFUSED
 
 UNSENT_BYTES: Final = 131_072
-"""The limit on unsent bytes in the kernel (TCP_NOTSENT_LOWAT). It is small because heartbeats wait behind them."""
+"""The limit on a socket's unsent bytes in the kernel (TCP_NOTSENT_LOWAT). A larger backlog would delay heartbeats."""
 WRITE_BUFFER_BYTES: Final = 131_072
 """The high-water mark of asyncio's write buffer. It is small because heartbeats wait behind the buffered bytes."""
 DIAL_TIMEOUT_S: Final = 2.0

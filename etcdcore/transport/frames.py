@@ -28,21 +28,22 @@ BULK: Final = 1
 
 # Kinds of records.
 MESSAGE: Final = 1
-"""A record with one Raft message."""
+"""The type code of a record that carries one Raft message."""
 DATA: Final = 2
-"""The kind of a record that carries application data rather than a Raft message.
+"""The type code of a record that carries application data rather than a Raft message.
 
-Layout: connection number u64 | data. The number lets the receiver discard data that was sent before a reconnect.
+Layout: sequence number of a connection u64 | data. The receiver compares the number with that of its own current
+connection to the sender, and discards the data if they differ (see `outgoing.LINK`).
 """
 PING: Final = 3
-"""A record with eight bytes that the receiver must echo."""
+"""The type code of a record with eight bytes that the receiver must echo."""
 PONG: Final = 4
-"""A record that echoes the bytes of a PING."""
+"""The type code of a record that echoes the bytes of a PING."""
 
 FRAME_BYTES_MAX: Final = 65_536
 """The limit on a frame's payload. At 100 Mbit/s a heartbeat waits 5 ms for a full frame."""
 RECORD_BYTES_MAX: Final = 256 << 20
-"""The limit on a record's size. It is above both the largest configurable request and the largest Raft message."""
+"""The limit on a record's size. The largest configurable request and the largest Raft message each fit."""
 
 FRAME_HEAD: Final = Struct(">IBI")
 RECORD_HEAD: Final = Struct(">IB")
@@ -59,7 +60,7 @@ class _Lane:
         self.byte_count = 0
         self._pieces: Final[deque[bytes]] = deque()
         self._offset = 0
-        """The number of bytes of the first queued byte string that earlier frames have already taken."""
+        """The offset of the first unsent byte in the byte string at the head of the queue."""
 
     def add(self, piece: bytes) -> None:
         self._pieces.append(piece)

@@ -41,7 +41,7 @@ BAD_CERTIFICATE: Final = (
 )
 """The error text for a peer whose TLS certificate is not allowed.
 
-The text begins like etcd's, and does not reveal which names are allowed.
+Its first words match etcd's error for this case. It does not reveal which names are allowed.
 """
 
 

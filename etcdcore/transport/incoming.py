@@ -25,7 +25,11 @@ class LinkAcceptor(Protocol):
         """Takes over an accepted connection for Raft messages, and returns the object that will receive them."""
 
     def take_snapshot(self, transport: asyncio.Transport, hello: Hello, data: bytes) -> None:
-        """Takes over an accepted connection for a snapshot, and must call `transport.set_protocol` before returning."""
+        """Takes over an accepted connection on which a peer sends a snapshot.
+
+        `data` holds the bytes already received after the handshake. The implementation must call
+        `transport.set_protocol` before returning.
+        """
 
 
 class LinkReceiver(ABC):
@@ -44,8 +48,8 @@ class LinkReceiver(ABC):
     def data_received(self, body: bytes) -> None:
         """Receives one record of application data from the peer.
 
-        `body` starts with a connection number, which reveals data that was sent before a reconnect (see
-        `outgoing.LINK`).
+        `body` is a connection's sequence number followed by the data. The implementation uses the number to discard
+        data that was sent before a reconnect (see `outgoing.LINK`).
         """
 
     @abstractmethod
@@ -68,7 +72,7 @@ class IncomingLink:
         self._outbox: Final = Outbox()
         self._early = b""
         self._is_answered = False
-        """Whether the handshake was answered. TLS may deliver data even after a close, which must not be answered."""
+        """True once the handshake was answered. It prevents a second answer if TLS delivers more data after a close."""
         self._timer: asyncio.TimerHandle | None = None
 
     def begin(self, transport: asyncio.Transport, data: bytes) -> None:
@@ -162,7 +166,7 @@ class IncomingLink:
             self._transport.write(frame)
 
     def _refuse(self, answer: Answer) -> None:
-        """Sends a handshake refusal and closes the connection. If the handshake is already over, just aborts."""
+        """Closes the connection. During the handshake, first sends the refusal `answer` to the peer."""
         transport = self._transport
         if transport is not None and not transport.is_closing():
             if self._receiver is None:

@@ -17,8 +17,8 @@ from etcdcore.types import MemberId
 class MemberSide(OwnMember):
     """Connects the transport to the local `Member`.
 
-    `started` is the process's start time in nanoseconds since 1970. `removed` is called when a peer reports that this
-    member was removed from the cluster.
+    The argument `started` is the process's start time in nanoseconds since 1970. The argument `removed` is a callback
+    that runs when a peer reports that this member was removed from the cluster.
     """
 
     def __init__(self, member: Member, started: int, removed: Callable[[], None], roster: Roster | None) -> None:

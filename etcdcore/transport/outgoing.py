@@ -26,11 +26,12 @@ DATA_WAITING_BYTES_MAX: Final = 16 << 20
 """The queue size above which application data is refused. `send_data` then returns False."""
 _TIME: Final = Struct(">d")
 LINK: Final = Struct(">Q")
-"""The encoding of the connection number that precedes each record of application data.
+"""The encoding of the number that precedes application data, so that data from before a reconnect can be discarded.
 
-Two members have one connection in each direction, and each member numbers the connections that it opens. When A sends
-data to B, A adds the number of B's connection to A. If B has reconnected meanwhile, the number is outdated and B
-discards the data.
+Two members have one connection in each direction, and each member numbers the connections that it opens. Example:
+1. B opens its connection 7 to A.
+2. A sends data to B, tagged with 7.
+3. Before the data arrives, B reconnects with connection 8. B then discards the data tagged with 7.
 """
 
 
@@ -120,9 +121,8 @@ class OutgoingLink:
     def send_data(self, link: int, data: bytes) -> bool:
         """Sends application data to the peer. Returns False if the send queue is full.
 
-        Two members have one connection in each direction. If either connection breaks, the peer treats all data in
-        flight as lost, and must not deliver that data late. So the data is tagged with `link`, the sequence number of
-        the opposite connection, and the peer discards data with an outdated tag.
+        `link` is the sequence number of the connection that the peer has opened to this member. The peer discards the
+        data if it has reconnected since, because it has then already reported all data in flight as lost.
         """
         if self._outbox.waiting_bytes(BULK) > DATA_WAITING_BYTES_MAX:
             return False

@@ -57,10 +57,10 @@ class OwnMember(ABC):
         """Called when data in flight to or from the peer is lost."""
 
     def excuses_silence(self) -> bool:
-        """Returns True if connections to silent peers should stay open for now.
+        """Returns True if connections to peers that do not answer pings should stay open for now.
 
-        That is the case after a log entry that took long to apply. The peers are probably busy with the same entry, and
-        cannot answer pings.
+        That is the case after this member took long to apply a log entry. The peers are probably too busy applying the
+        same entry to answer.
         """
         return False
 
