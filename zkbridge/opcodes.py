@@ -1,8 +1,7 @@
 """The opcodes of ZooKeeper's client protocol. Source: ZooDefs.OpCode; docs/zookeeper-protocol.md#opcodes.
 
-The tables that map an opcode to its record and handler are elsewhere, because this module must not import higher
-layers. They are `read_requests` and `write_requests` in `zkbridge.server`, and `jute.multi` for the operations of a
-multi.
+This module must not import higher layers. For the record type and handler of each opcode, see the modules
+`read_requests` and `write_requests` in `zkbridge.server`. For the operations of a multi, see `jute.multi`.
 """
 
 from typing import Final
@@ -40,10 +39,10 @@ CLOSE_SESSION: Final = -11
 CREATE_SESSION: Final = -10
 ERROR: Final = -1
 SETTLE_PARENTS: Final = -100
-"""The opcode of an internal write that stores the current pzxid and child counter of some znodes in etcd.
+"""The opcode of an internal write that repairs a parent znode's pzxid and count of created children in etcd.
 
-The stored values become stale when a child is created or deleted without a ZooKeeper request: by an etcd client, or by
-the expiry of an etcd lease. No ZooKeeper client sends this opcode, and the write has no reply.
+These numbers become stale when an etcd client or a lease expiry creates or deletes a child. No ZooKeeper client sends
+this opcode, and the write has no reply.
 """
 
 PING_XID: Final = -2

@@ -1,12 +1,12 @@
 """Encodes and decodes jute's primitive types.
 
-The generated record classes read consecutive fixed-size fields, up to a length prefix, with one precompiled struct from
-`layout`. They read a single int or boolean, such as most lengths, with `read_int` or `read_bool`. Compiled with mypyc,
-these two functions take 9 ns and a struct takes 130 ns. Uncompiled, they are slightly slower than a struct.
+The generated record classes read each run of fixed-size fields with one struct from `layout`. For a single field they
+use `read_int` or `read_bool`, which take 9 ns when compiled with mypyc, while a struct takes 130 ns. In plain Python, a
+struct is slightly faster.
 
 Invariants:
 1. All integers are big-endian two's complement, with no padding.
-2. Given arguments of the right types, the read functions and the structs raise no exception other than `LAYOUT_ERROR`.
+2. The read functions and the structs raise only `LAYOUT_ERROR`, provided that their arguments have the right types.
 """
 
 import re

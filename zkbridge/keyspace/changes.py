@@ -1,12 +1,12 @@
-"""Loads the in-memory tree (the replica) from the store's keys, and converts the store's events into tree changes.
+"""Loads the in-memory tree from the store's keys, and converts the store's events into changes of that tree.
 
-Loading builds each znode directly from its two keys and their revisions. Events are converted only for a foreign
-revision, which is a revision made by another server, an etcd client or a lease expiry. The resulting `Change` objects
+Events are converted only for writes by another server, an etcd client or a lease expiry. The resulting `Change` objects
 update the tree and fire watches. If a multi changed one key several times, only the final state is visible.
 
 Invariants:
-1. Applying a revision's changes gives the same tree as loading the store at that revision, once `plan_settle_parents`
-   has repaired the parents that `unsettled_parents` lists.
+1. Applying a revision's changes gives the same tree as loading the store at that revision. The exception is a parent
+   whose stored pzxid and child counter are stale. `unsettled_parents` finds such parents, and `plan_settle_parents`
+   repairs them.
 2. Deletes come before creates. Children are deleted before their parents, and created after them.
 """
 
@@ -64,7 +64,8 @@ async def load_changes(
 ) -> "ReplicaLoader":
     """Fills the empty in-memory tree `replica` from `pages`, which hold the store's keys at `revision` in key order.
 
-    Returns the loader, whose attributes describe the keys that are not znodes or sessions. Raises KeyspaceError.
+    Returns the loader, from which the caller can read, for example, how many unrelated keys were skipped. Raises
+    KeyspaceError if the stored tree is invalid.
     """
     loader = ReplicaLoader(replica, keyspace)
     if key_revisions is not None:
@@ -280,8 +281,8 @@ class ForeignRevision:
     def _invalid_reason(self, put: ForeignPut, owners: dict[str, int], deleting: set[str]) -> str:
         """Returns why applying `put` would make the tree invalid, for example a missing parent, or "" if it is valid.
 
-        The rest of the same revision is taken into account. `owners` maps each path that it has already put to the
-        znode's ephemeralOwner, and `deleting` holds the paths that it deletes.
+        `owners` maps the paths that were put earlier in the same revision to their ephemeralOwner. `deleting` holds the
+        paths that the revision deletes.
         """
         path = put.path
         znodes = self._replica.znodes
@@ -319,9 +320,10 @@ def changes_from_events(
 ) -> list[Change]:
     """Converts the events of a revision that this server did not write into changes of the in-memory tree `replica`.
 
-    An etcd client can write anything below the tree's prefix. Keys that do not belong to the tree are skipped, and are
-    appended to `foreign_keys` if they were put. A write that would make the tree invalid is ignored, with a message in
-    `problems`. The znode then stays as it was, and the server's next write to that znode repairs its key.
+    An etcd client can write anything below the tree's prefix, so two kinds of events are skipped:
+    - An event of a key that is not part of the tree. For a put, the key is appended to `foreign_keys`.
+    - A write that would make the tree invalid. A message is appended to `problems`, and the znode stays unchanged. The
+      server's next write to that znode repairs its key.
     """
     kind_offset = len(keyspace.prefix)
     foreign = ForeignRevision(replica, keyspace)
@@ -366,11 +368,11 @@ def changes_from_events(
 
 
 def unsettled_parents(changes: Sequence[Change], replica: Replica, is_reloaded: bool = False) -> list[str]:
-    """Returns the paths of the znodes whose stored pzxid and child counter need repair after `changes`.
+    """Returns the paths of the znodes whose pzxid and count of created children will be stale in the store.
 
-    Call it before applying the changes. Each znode keeps both numbers in a separate key, which zkbridge updates
-    whenever it creates or deletes a child. A lease expiry or an etcd client changes the children without updating that
-    key. `is_reloaded` means that the changes come from a full read of the store.
+    The numbers become stale when a lease expiry or an etcd client creates or deletes a child, because only zkbridge
+    updates the key that holds them. Call this function before applying `changes` to the in-memory tree `replica`. Pass
+    `is_reloaded` if the changes come from a full read of the store.
     """
     settled: set[str] = set()
     deleted: set[str] = set()

@@ -1,8 +1,7 @@
 """Generates `pb/` from proto/zkbridge/keyspace.proto. Run `python -m zkbridge.keyspace.generate` in a checkout.
 
-The server does not use the generated classes, because `records` encodes the values by hand. They are for tools, and for
-the tests that compare both encodings. They register in protobuf's default pool under zkbridge's own package and file
-name.
+Only tools and tests use the generated classes. The server uses the hand-written codec in the module `records`. In
+protobuf's default descriptor pool, the classes have zkbridge's own package and file name.
 """
 
 import re

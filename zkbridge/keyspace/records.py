@@ -21,9 +21,9 @@ from zkbridge.tree.acl import OPEN_ACL, Acl, AclEntry, intern_acl
 from zkbridge.tree.znode import INT32_MAX
 
 NO_OVERRIDE: Final = -1
-"""Means that a znode's value stores no explicit mzxid, so the mzxid is the key's mod_revision.
+"""The placeholder for the mzxid of a znode whose stored value has none. The real mzxid is the key's mod_revision.
 
-Zero cannot have this meaning, because built-in znodes such as /zookeeper have the mzxid 0.
+The placeholder is not 0, because 0 is the real mzxid of built-in znodes such as /zookeeper.
 """
 
 _HEAD: Final = struct.Struct("<BqBqBi")

@@ -35,9 +35,9 @@ class Replacement:
 
     Pass the pages of keys to `add` in any order, then call `finish`. The tree must not change meanwhile.
 
-    By default, a key counts as changed if its mod_revision is above the tree's zxid. That test is not enough if the
-    etcd watch has lost an event. In that case pass `key_revisions`, the mod_revision last seen for each key, to compare
-    against instead. `finish` then also updates that table.
+    By default, a key counts as changed if its mod_revision is above the tree's zxid. If the etcd watch has lost an
+    event, older keys may have changed too, so pass `key_revisions`. Each key is then compared with its own last seen
+    mod_revision, and `finish` updates `key_revisions`.
     """
 
     __slots__ = ("_changed", "_key_revisions", "_keyspace", "_pairs", "_replica", "_seen", "fence_value")
@@ -117,10 +117,10 @@ class Replacement:
 
 
 def _with_revisions(pair: StoreEvent, path: str) -> bytes:
-    """Re-encodes a znode's value so that its mzxid and czxid do not depend on the revision of the event.
+    """Returns a znode's stored value, re-encoded to contain its mzxid and czxid explicitly.
 
-    The mzxid is normally the key's mod_revision. But a reload reports all missed changes as events of one later
-    revision, so the real mzxid has to be written into the value.
+    The mzxid is normally taken from the revision of the event. That would be wrong here, because the caller reports all
+    changes that this server missed as events of one later revision.
     """
     record = decode_znode(pair.value)
     is_members = path == CONFIG_PATH and record.version == CONFIG_VERSION

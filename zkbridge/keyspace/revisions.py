@@ -1,4 +1,4 @@
-"""Tracks the mod_revision that this server last saw for each key. Writes to an external etcd compare against these.
+"""Tracks the mod_revision that this server last saw for each key, for the compares in writes to an external etcd.
 
 A znode's zxids cannot be used instead, because some puts do not advance them: a setACL, a multi that recreates a znode,
 and the repair after a lease expiry. Also, a key with an invalid value has no znode at all.
@@ -9,9 +9,10 @@ etcd counts the puts of each key in the key's `version`, so the next event of a 
                                           event: put at revision 12, version 4      one put was missed
 
 Invariants:
-1. The table changes together with the in-memory tree.
-2. If the store has a key at the revision in the table, the in-memory tree reflects every put of that key. For the key
-   of a znode's child counter, this proves that the tree has every child, which no compare could establish.
+1. The tracked revisions change together with the in-memory tree.
+2. If a key's tracked revision equals its mod_revision in etcd, the in-memory tree includes every put of that key. Each
+   create or delete of a znode also puts a counter key of the parent. So a match for that key proves that the tree has
+   all of the parent's children, which etcd's compares cannot check directly.
 """
 
 from collections.abc import Sequence
@@ -47,10 +48,10 @@ class KeyRevisions:
         return self._revisions.get(key, 0)
 
     def may_have_changed(self, key: bytes, revision: int, view: int) -> bool:
-        """Returns True if `key` may have changed since this server was at the zxid `view`.
+        """Returns True if `key` may have changed since an earlier zxid, `view`.
 
-        `revision` is the mod_revision that the key had then, or 0 if it was absent. A key that was absent then and is
-        absent now also counts if it may have been created and deleted in between.
+        `revision` is the key's mod_revision at that zxid, or 0 if the key was absent. Creating the key and deleting it
+        again counts as a change.
         """
         if self._revisions.get(key, 0) != revision:
             return True

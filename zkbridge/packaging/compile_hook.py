@@ -24,9 +24,11 @@ STAMP = Path(__file__).with_name("stamp.py")
 FLAGS = "-DNDEBUG -fwrapv -fno-plt"
 """The C compiler flags for the mypyc build.
 
-`-DNDEBUG` and `-fwrapv` are among Python's own flags, which setuptools drops once CFLAGS is set. Without NDEBUG, every
-CPython macro would check its arguments. NDEBUG does not affect Python's `assert`. `-fno-plt` saves a jump for each call
-into CPython.
+- `-DNDEBUG` turns off the argument checks in CPython's macros. It does not affect Python's `assert`.
+- `-fwrapv` makes signed overflow wrap around.
+- `-fno-plt` saves a jump for each call into CPython.
+
+The first two are Python's default flags. They are repeated here because setuptools drops the defaults if CFLAGS is set.
 """
 LIBRARY = "etcdcore/storage/gil_free_writes.lib"
 BEFORE_SETUP = """\

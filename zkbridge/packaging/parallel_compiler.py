@@ -17,11 +17,11 @@ PROGRESS_VARIABLE = "ZKBRIDGE_COMPILE_PROGRESS"
 
 
 def install(compiler: Any, build_ext: Any) -> None:
-    """Patches distutils' compiler class and its `build_ext` command to work in parallel. Both have no type stubs.
+    """Patches the distutils classes `compiler` and `build_ext` so that they compile in parallel.
 
-    mypyc generates one large shared extension, plus a small extension for each module. The compiler patch parallelizes
-    the C files of the large extension, and the `build_ext` patch builds the small extensions in parallel.
+    The parameters are typed `Any` because distutils has no type stubs.
     """
+    # mypyc generates one large shared extension. This patch compiles its C files in parallel.
     compiler.compile = _compile
     build_extensions = build_ext.build_extensions
 
@@ -29,6 +29,7 @@ def install(compiler: Any, build_ext: Any) -> None:
         command.parallel = len(os.sched_getaffinity(0))
         build_extensions(command)
 
+    # mypyc also generates a small extension for each module. This patch builds those in parallel.
     build_ext.build_extensions = build_side_by_side
 
 

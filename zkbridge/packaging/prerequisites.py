@@ -2,8 +2,8 @@
 
     python3 -m zkbridge.packaging.prerequisites venv compiler headers
 
-A program that is still missing afterwards is reported. The command fails only if that program is `venv`, or if the
-environment has CI=true.
+The command lists the programs that are still missing afterwards. It fails if `venv` is missing. With CI=true in the
+environment, it fails if any program is missing.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from pathlib import Path
 LOCK_TIMEOUT_S = 600
 """How long apt-get waits for another installation to finish."""
 DPKG_JOURNAL = Path("/var/lib/dpkg/updates")
-"""dpkg keeps files in this folder while it works, and leaves them there if it is interrupted."""
+"""The folder of dpkg's journal. Files that are left in it show that an installation was interrupted."""
 
 
 @dataclass(frozen=True, slots=True)

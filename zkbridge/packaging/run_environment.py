@@ -1,10 +1,9 @@
 """Installs the current sources into the virtual environment that `make run` and `make bench` use.
 
-python3 -m zkbridge.packaging.run_environment DIRECTORY [--pure]
+    python3 -m zkbridge.packaging.run_environment DIRECTORY [--pure]
 
-The command installs the mypyc-compiled wheel if that can be built, and waits for the compiler. To start a server
-without waiting, use the module `serve`. Nothing is installed if the environment already has the wanted wheel of the
-current sources and version.
+The command does nothing if the environment is up to date. Otherwise it compiles the sources with mypyc, if possible,
+and waits for the compiler. To start a server without waiting, use the module `serve`.
 """
 
 from __future__ import annotations

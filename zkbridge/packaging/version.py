@@ -4,8 +4,8 @@
     0.2.0.post20270105093000             a later commit, with its date in UTC
     0.2.0.post20270105093000+compiled    the compiled wheel of that commit
 
-The version consists of the `__version__` in the sources and the commit's date, because both are available in a shallow
-clone and in a source archive. setuptools-scm needs the tags and the commit count, which are missing there.
+The version consists of the `__version__` in the sources and the commit's date. setuptools-scm is not used because it
+needs the tags and the commit count, which shallow clones and source archives lack.
 
 `python3 zkbridge/packaging/version.py` prints the version. Hatchling loads this file by its path.
 """
@@ -24,7 +24,7 @@ VERSION_VARIABLE = "ZKBRIDGE_BUILD_VERSION"
 COMPILE_VARIABLE = "HATCH_BUILD_HOOK_ENABLE_MYPYC"
 RELEASE_FILE = "zkbridge/__init__.py"
 ARCHIVE_FILE = "zkbridge/packaging/archive_date.txt"
-"""`git archive` writes the commit's date into this file; see .gitattributes."""
+"""The file into which `git archive` writes the commit's date, as configured in .gitattributes."""
 _NUMBER = r"(0|[1-9]\d*)"
 _NORMAL_FORM = rf"{_NUMBER}(\.{_NUMBER})*((a|b|rc){_NUMBER})?(\.post{_NUMBER})?(\.dev{_NUMBER})?(\+[a-z\d.]+)?"
 
@@ -53,7 +53,10 @@ def declared_release(source: str) -> Release:
 
 
 def tagged_release(root: Path, selection: str = "--merged") -> Release:
-    """Returns the highest version among the `vX.Y.Z` tags that `git tag <selection> HEAD` lists, or () for none."""
+    """Returns the highest version that has a `vX.Y.Z` git tag, or () if there is no such tag.
+
+    With `--merged`, the tags of HEAD and its ancestors count. With `--points-at`, only the tags of HEAD count.
+    """
     tags = _git(root, "tag", selection, "HEAD").split()
     return max((_parse(tag[1:]) for tag in tags if re.fullmatch(r"v\d+\.\d+\.\d+", tag)), default=())
 
@@ -77,10 +80,9 @@ def _source_version(root: Path) -> str:
 
 
 def _is_first_commit_of(root: Path, release: Release) -> bool:
-    """Returns True if HEAD is the release commit, whose version is plain X.Y.Z without a `.post` suffix.
+    """Returns True if HEAD has the git tag of `release` and is also the commit that raised `__version__` to it.
 
-    HEAD must have the tag vX.Y.Z, and must be the commit that raised `__version__` to X.Y.Z. If an earlier commit had
-    raised it, that commit's version X.Y.Z.postN would sort higher than the version of HEAD.
+    Only such a commit gets the plain version X.Y.Z. Otherwise an ancestor could have the higher version X.Y.Z.postN.
     """
     if tagged_release(root, "--points-at") != release:
         return False

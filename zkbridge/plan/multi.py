@@ -1,10 +1,11 @@
 """Turns a multi into etcd operations: runs it on a scratch copy of the tree, then emits each key's net change.
 
-etcd allows only one put or delete of a key in a transaction.
+etcd allows only one put or delete of a key in a transaction. In these examples, a child counter is the separate key
+that counts the children ever created under a znode:
 
     create /a, setData /a            /a is put once, with version 1
     create /a, delete /a             only the parent's child counter is put, since it has increased
-    delete /a, create /a             /a is put once and marked as reborn: its key is older than the new znode
+    delete /a, create /a             /a is put once, with the flag `reborn` to show that it is a new znode
     create /a, create /a/b           /a, /a/b and the child counters of / and /a are put
 
 Source: ZooKeeper PrepRequestProcessor, multi; Op, MultiOperationRecord; docs/zookeeper-protocol.md#multi.
@@ -44,8 +45,8 @@ _FLAG_TTL = 5
 def plan_multi(request: MultiRequest, overlay: Overlay, context: PlanContext) -> Plan | FailedMulti | int:
     """Validates a multi request and returns its etcd operations, or a FailedMulti if one of its operations fails.
 
-    Returns MUST_WAIT if the request has to be retried after the writes in flight are applied. A null path or ACL fails
-    the whole request with MARSHALLING_ERROR. Unlike in ZooKeeper, so does exceeding ACL_BYTES_MAX.
+    Returns MUST_WAIT if the request has to be retried after the writes in flight are applied. Returns MARSHALLING_ERROR
+    if a path or ACL is null, or if the ACLs to be written exceed ACL_BYTES_MAX. ZooKeeper has no such limit.
     """
     operations = request.operations
     for _, operation in operations:

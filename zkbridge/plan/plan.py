@@ -12,10 +12,10 @@ Reply bodies:
 Source: ZooKeeper FinalRequestProcessor, MultiResponse; docs/zookeeper-protocol.md#multi.
 
 Invariants:
-1. A plan's `changes` are in the order of the request's operations and hold final values. Its `results` has one item for
-   each operation of a multi.
-2. A plan without puts and deletes (an empty multi, or a multi of checks) changes nothing. Its reply only reports the
-   state of the tree, including the writes in flight.
+1. `Plan.changes` is in the order of the request's operations, and holds final values.
+2. For a multi, `Plan.results` has one item for each operation.
+3. An empty multi, or a multi with only version checks, has no puts or deletes and changes nothing. Its reply still
+   depends on the writes in flight.
 """
 
 from abc import ABC, abstractmethod
@@ -47,9 +47,9 @@ _RESULTS_END: Final = _RESULT.pack(-1, True, -1)
 
 @final
 class PlanContext:
-    """The session, credentials, time and settings with which a write request is validated. Each session has one.
+    """The inputs for validating a session's write requests: its id and credentials, the time and server settings.
 
-    - `session_id` is 0, and `session_key` is None, for the server's own writes, which skip the session check.
+    - `session_id` is 0 and `session_key` is None if the server itself writes. No session is checked then.
     - `now_ms` is the Unix time for ctime and mtime. The caller updates it for each batch of requests.
     - `acl_schemes` are the ACL schemes that this server supports.
     """
@@ -107,7 +107,7 @@ class PendingWrite(ABC):
     def refused(self, plan: "Plan") -> None:
         """Called when the write was rejected and had no effect.
 
-        `plan_again` is called next, after all other rejected writes have been reported too.
+        Do not retry the request yet. The server first reports all rejected writes, and then calls `plan_again`.
         """
 
     @abstractmethod
@@ -197,13 +197,13 @@ class Plan(OverlayWrite):
         self.view = 0
         """With an external etcd, the zxid of the in-memory tree when the write was submitted."""
         self.note = b""
-        """If a follower forwarded the request, the transaction metadata from which that follower builds the reply."""
+        """The metadata from which a follower builds the reply to a write that it forwarded. Otherwise empty."""
 
     def attach_note(self, note: bytes) -> None:
-        """Attaches the metadata for a write that a follower forwarded to the leader.
+        """Attaches `note`, the metadata from which a follower builds the reply to a write that it forwarded.
 
-        The metadata travels in the Raft log, and the follower builds the client's reply from it. So this method also
-        stops the leader from computing the Stats for a reply.
+        The metadata reaches the follower through the Raft log. The leader needs no Stats for such a write, so this
+        method turns off their computation.
         """
         self.note = note
         for change in self.changes:
@@ -281,5 +281,5 @@ def _encode_results(plan: Plan) -> bytes:
 
 
 def empty_plan() -> Plan:
-    """Returns a write without operations. Its result shows that all writes submitted before it have been processed."""
+    """Returns a write that changes nothing. Callers submit it to learn when all earlier writes have completed."""
     return Plan(opcodes.CHECK, 0, None, [], [], [], [])

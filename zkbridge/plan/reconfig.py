@@ -1,13 +1,12 @@
 """Validates a reconfig request, and builds the write that updates the member list in /zookeeper/config.
 
-The server changes the Raft membership first. The znode then records the members' server ids and client addresses. The
-znode's last line is the configuration's version, which is the revision of the put. That line is added in memory when
-the put is applied.
+The server changes the Raft membership first, and then writes the members' server ids and client addresses to the znode.
+The znode's last line is the configuration's version, which is the revision of that write. This line is not stored: it
+is added in memory.
+
+Unlike ZooKeeper 3.9.4, whose check has no effect, this module rejects a joining server that uses another member's port.
 
 Source: ZooKeeper PrepRequestProcessor (case reconfig). `validate_reconfig` makes its checks in the same order.
-
-A joining server that uses another member's port is rejected. ZooKeeper 3.9.4 has such a check too, but accepts the
-server anyway.
 """
 
 from collections.abc import Mapping, Sequence
@@ -135,8 +134,8 @@ def encode_lines(lines: Sequence[ServerLine]) -> bytes:
 def _without_joining(request: ReconfigRequest, shown: Sequence[ServerLine]) -> list[ServerLine]:
     """Returns the member list `shown` without the servers that the request adds, which are matched by peer address.
 
-    The leader adds a line to /zookeeper/config for each new Raft member. The Raft membership changes first, so that
-    line may already exist, and would clash with the request's own line.
+    These servers may be listed already, because they join Raft first and the leader lists every Raft member in
+    /zookeeper/config. Adding them a second time would fail as a port conflict.
     """
     joining: set[tuple[str, int]] = set()
     for text in _parts(request.joining_servers, ","):

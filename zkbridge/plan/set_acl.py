@@ -1,4 +1,8 @@
-"""Turns setACL into one etcd put. The value stores the znode's mzxid, which the put would otherwise advance."""
+"""Turns setACL into one etcd put of the znode's key.
+
+A setACL must not advance the mzxid, which is normally the key's mod_revision. So the put stores the old mzxid in the
+value.
+"""
 
 from zkbridge import opcodes
 from zkbridge.jute.records import SetACLRequest

@@ -1,14 +1,14 @@
 """Validates one write operation and applies it to the overlay, which is the tree including uncommitted writes.
 
-Single requests and the operations of a multi share these step functions. A step returns the resulting change of the
-tree, an error code, or `MUST_WAIT` if it has to be retried after the writes in flight. The order of the checks is
-ZooKeeper's and is part of the protocol, because clients see the first check that fails. Source: ZooKeeper
-PrepRequestProcessor.pRequest2Txn; docs/zookeeper-protocol.md#errors.
+Single requests and the operations of a multi share the `step_*` functions. Each returns the resulting change of the
+tree, an error code, or `MUST_WAIT` if the operation has to be retried after the writes in flight. The checks are in
+ZooKeeper's order, because clients see the first check that fails. Source: ZooKeeper PrepRequestProcessor.pRequest2Txn;
+docs/zookeeper-protocol.md#errors.
 
 Invariants:
-1. A step that returns a number has not changed the overlay, except that it may have reserved the znode that it waits
-   for, so that later writes cannot overtake it.
-2. A step that returns a change has called `Overlay.put_znode` for every znode that it changed in the overlay.
+1. A function that returns an error code or `MUST_WAIT` has changed no znode. With `MUST_WAIT`, it may have reserved the
+   znode's path, so that later writes to that znode wait too.
+2. A function that returns a change has called `Overlay.put_znode` for every znode that it changed.
 """
 
 from typing import Final

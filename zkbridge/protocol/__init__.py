@@ -1,11 +1,14 @@
 """The formats of ZooKeeper's client port and configuration, without any I/O.
 
-Start with `connection`, which splits the byte stream, and `replies`, which encodes replies. `four_letter` and `monitor`
-format the monitoring output. `properties` and `server_lines` parse configuration text. The package imports only other
-modules without I/O, such as jute, types and errors.
+The modules, in reading order:
+- `connection`: the parser of a client's byte stream
+- `replies`: the encoding of replies
+- `four_letter`, `monitor`, `quorum`: the monitoring output
+- `properties`, `server_lines`: the parsers of configuration text
+
+The package imports only other modules without I/O, such as jute, types and errors.
 
 Invariants:
-1. A connection's parser returns complete frames in the order of arrival. After a ProtocolError it returns no more
-   frames.
-2. A frame takes no more memory than the bytes that have arrived. A length above the limit ends the connection.
+1. The parser returns complete frames in the order of arrival. After a ProtocolError it returns no more frames.
+2. The parser allocates memory only for bytes that have arrived. A frame length above the limit ends the connection.
 """

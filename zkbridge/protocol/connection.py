@@ -43,8 +43,8 @@ class ClientStream:
     def receive_bytes(self, data: bytes) -> list[bytes]:
         """Buffers received bytes and returns the bodies of the frames that are now complete.
 
-        If a frame has an invalid length, the earlier frames are returned first and the next call raises ProtocolError.
-        The caller must therefore call `take_frames` until that returns an empty list.
+        An invalid frame length raises ProtocolError, but only after all frames before it have been returned. So that
+        the error is not missed, the caller must then call `take_frames` until the result is empty.
         """
         self._splitter.receive_bytes(data)
         if not self._began and not self._begin():

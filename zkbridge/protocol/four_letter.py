@@ -29,10 +29,13 @@ from zkbridge.protocol.quorum import (
 from zkbridge.types import hex_of
 
 PIECE_LINES: Final = 1000
-"""The number of lines of a long reply, such as `wchp`, that are built at a time, so that the event loop can run."""
+"""The number of lines in each piece of a long reply, such as `wchp`. The event loop runs between pieces."""
 
 ZOOKEEPER_VERSION: Final = "3.9.4"
-"""The ZooKeeper release that this server is compatible with and reports. Clients expect the form `X.Y.Z-`."""
+"""The ZooKeeper release that this server is compatible with. Clients parse it from the start of the version string.
+
+They expect three numbers followed by a hyphen.
+"""
 
 FULL_VERSION: Final = f"{ZOOKEEPER_VERSION}-zkbridge-{__version__}, built on 2026-11-22 00:00 UTC"
 """The version string in ZooKeeper's format.
@@ -195,7 +198,7 @@ class FourLetterStatus(ABC):
 
     @abstractmethod
     def data_watch_summary(self) -> tuple[int, int, int]:
-        """Returns the numbers of connections with data watches, of watched paths and of data watches."""
+        """Returns three counts for `wchs`: (connections with data watches, watched paths, data watches)."""
 
     @abstractmethod
     def watches_by_session(self) -> Iterator[tuple[int, Iterator[str]]]:
@@ -226,9 +229,11 @@ def answer_four_letter_word(
 ) -> bytes | Iterator[bytes]:
     """Returns the reply to a known four-letter word. The caller sends the reply and closes the connection.
 
-    A reply that can be long is an iterator that builds each piece on demand, so it is not a consistent snapshot. `mask`
-    holds the bytes that follow `stmk`. `is_secure` is True if the word arrived on the TLS-only port, which matters
-    because `stat` and `cons` list only the connections of the same port.
+    A listing, such as `wchp`, is returned as an iterator of pieces. The server's state may change between pieces.
+
+    - `mask` is the argument of `stmk`.
+    - `is_secure` is True if the word arrived on the TLS-only port. `stat` and `cons` list only the connections of the
+      port on which the word arrived.
     """
     if word not in whitelist:
         return f"{word} is not executed because it is not in the whitelist.\n".encode()

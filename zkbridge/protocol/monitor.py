@@ -1,8 +1,7 @@
 """ZooKeeper's kinds of metrics, and how each kind appears in `mntr` and in Prometheus.
 
-Names and kinds follow ZooKeeper's ServerMetrics. A counter has two values. `mntr` and the AdminServer show the count
-since the last `srst` (reset of statistics). Prometheus gets the count since startup, because Prometheus would take a
-decrease for a restart.
+Names and kinds follow ZooKeeper's ServerMetrics. The four-letter word `srst` resets the counters that `mntr` and the
+AdminServer show. It does not reset the counters for Prometheus, which would interpret the decrease as a server restart.
 
     kind               mntr, for a name x                              Prometheus
     gauge              x                                               x
@@ -51,7 +50,11 @@ class Metric(ABC):
 
 @final
 class Number(Metric):
-    """A gauge or a counter. `mntr` shows `since_reset`, the value since `srst`, and Prometheus gets `lifetime`."""
+    """A metric with a single number: a gauge or a counter.
+
+    `since_reset` is the value for `mntr`, counted since the last reset of statistics (`srst`). `lifetime` is the value
+    for Prometheus, counted since startup. For a gauge, both are the current value.
+    """
 
     def __init__(self, name: str, kind: str, since_reset: Value, lifetime: Value, help_text: str) -> None:
         super().__init__(name, help_text)
