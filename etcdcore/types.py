@@ -18,7 +18,10 @@ DELETE: Final = 1
 
 
 def prefix_end(prefix: bytes) -> bytes:
-    """Returns the range end that selects all keys with this prefix. A zero byte means that there is no upper bound."""
+    """Returns the range end that selects all keys with this prefix.
+
+    If the range has no upper bound, the result is a single zero byte, as in etcd.
+    """
     stem = prefix.rstrip(b"\xff")
     return stem[:-1] + bytes((stem[-1] + 1,)) if stem else b"\0"
 

@@ -42,18 +42,18 @@ RETRY_S_MAX: Final = 1.0
 REFUSED_PAUSE_S: Final = 2.0
 """The pause before reconnecting to a peer that has refused this member.
 
-Meanwhile the peer may apply the membership change that makes the connection acceptable.
+The peer may not have applied the latest membership change yet, and the pause gives it time to do so.
 """
 EARLY_MAX: Final = 1024
-"""The most records of application data to buffer from a peer while the connection to that peer is still being opened.
+"""The limit on application messages that are buffered from one peer until the connections in both directions are up.
 
-Data is delivered only while the connections in both directions are up, and the peer's connection may be up first.
+The peer may start sending before this member's connection to the peer is established.
 """
 
 
 @final
 class Peer(LinkReceiver, LinkOwner):
-    """One other member, and the connection in each direction. `serve` keeps the outgoing connection open."""
+    """A remote member and this member's two connections with it. `serve` keeps the outgoing connection open."""
 
     def __init__(self, member_id: MemberId, urls: tuple[str, ...], identity: Identity, own: OwnMember) -> None:
         self.member_id: Final = member_id
@@ -73,7 +73,7 @@ class Peer(LinkReceiver, LinkOwner):
         self._link_url = ""
         self._connected_at_s = 0.0
         self._wanted: Final = asyncio.Event()
-        """Set to end the pause between two connection attempts early."""
+        """An event that wakes `serve`, so that it reconnects without waiting for the rest of its backoff."""
         self._logged_reason = ""
         self.transfers: Final[set[asyncio.WriteTransport]] = set()
         """The connections of the snapshot transfers to and from this peer. They are aborted if the peer disconnects."""

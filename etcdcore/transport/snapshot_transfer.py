@@ -32,9 +32,10 @@ _log = get_logger()
 
 PIECE_BYTES: Final = 262_144
 READ_BYTES_MAX: Final = 16 * PIECE_BYTES
-"""The size of one read from the snapshot file.
+"""The maximum size of one read from the snapshot file.
 
-It is large because each read takes several event-loop iterations, which are slow on a busy leader.
+Reads are large so that few are needed. Awaiting one costs several event-loop iterations, which are slow on a busy
+leader.
 """
 STALL_TIMEOUT_S: Final = 30.0
 """A transfer is aborted after this long without progress."""
@@ -101,7 +102,7 @@ class SnapshotTransfers:
             transport.abort()  # Closing would wait until a dead peer has taken the unsent pieces.
 
     async def receive(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, peer: Peer) -> None:
-        """Receives a snapshot on a connection whose hello was accepted, and passes a complete one to the member."""
+        """Receives a snapshot from `peer` and passes it to the local member. The handshake must already be done."""
         try:
             await self._receive_from(reader, writer, peer)
             peer.counts.snapshot_receives += 1
@@ -141,7 +142,7 @@ class SnapshotTransfers:
 
 
 def open_streams(transport: asyncio.Transport, data: bytes) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """Wraps an accepted connection in streams. `data` holds the bytes that arrived after the hello."""
+    """Wraps an accepted connection in asyncio streams. `data` holds the bytes already received after the handshake."""
     reader = asyncio.StreamReader(PIECE_BYTES)
     protocol = asyncio.StreamReaderProtocol(reader)
     transport.set_protocol(protocol)

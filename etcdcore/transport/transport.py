@@ -32,7 +32,7 @@ The transport accepts even unknown members if their cluster id is right, because
 Without a limit, such peers could accumulate.
 """
 PINGS_PER_TIMEOUT: Final = 4
-"""The number of pings sent to a peer within one silence timeout. A connection without replies for that long is closed.
+"""The number of pings that a peer is sent in `silence_s` seconds, the time after which a silent connection is closed.
 """
 _REASONS: Final = {
     REMOVED: "refused a connection from a removed member",
@@ -50,10 +50,9 @@ class PeerTransport(PeersPort):
     """
 
     def __init__(self, own: OwnMember, dialer: Dialer, silence_s: float, rng: Random, takes_peers: bool = True) -> None:
-        """Creates the transport for the local member `own`, which may still be under construction and is not called
-        yet.
+        """Creates the transport for the local member `own`. `takes_peers` is True if that member has a peer port.
 
-        `takes_peers` is True if the member listens on a peer port.
+        This constructor calls no method of `own`, so `own` may still be under construction.
         """
         self._takes_peers: Final = takes_peers
         self._own: Final = own

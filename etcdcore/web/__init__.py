@@ -1,5 +1,11 @@
-"""Plain HTTP on etcd's client port: the JSON gateway, health checks, metrics, `/version` and `/debug/vars`.
+"""Plain HTTP on etcd's client port.
 
-Start with `handler`, which the port's listener calls. It applies the access rules and then routes to `gateway`,
-`health`, `metrics` or `pages`. May import api, transport, rpc, member, pb and the layers below them.
+- `handler`: the access rules and the routing of requests (start here)
+- `gateway`: the gRPC API as JSON
+- `health`: the health checks
+- `metrics`: the `/metrics` page
+- `pages`: `/version`, `/debug/vars` and error responses
+- `status`: the server state that the pages show
+
+May import api, transport, rpc, member, pb and the layers below them.
 """

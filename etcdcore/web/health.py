@@ -80,7 +80,7 @@ class HealthPages:
         return "" if error is None else f"RANGE ERROR:{error}"
 
     async def checks(self, request: HttpRequest) -> HttpResponse:
-        """Serves `/livez`, `/readyz` and the path of each single check below them."""
+        """Serves `/livez` and `/readyz`. A path such as `/readyz/<check>` runs only the named check."""
         kind, slash, only = request.path[1:].partition("/")
         names: Sequence[str] = CHECKS[kind]
         if slash:

@@ -1,4 +1,4 @@
-"""The interface through which the health, version and metrics pages read a server's state, and its implementation."""
+"""Gives the health, version and metrics pages access to a server's state."""
 
 import asyncio
 from abc import ABC, abstractmethod
@@ -60,7 +60,7 @@ class ServerStatus(ABC):
 
 @final
 class _Barrier(Proposal):
-    """A read index request whose outcome a task can await."""
+    """A ReadIndex request to Raft. The future `error` resolves to None on success, or else to the error."""
 
     __slots__ = ("error",)
 

@@ -1,9 +1,14 @@
-"""The two HTTP monitoring ports: ZooKeeper's AdminServer (`commands`) and Prometheus metrics (`metrics_page`).
+"""The two HTTP monitoring ports: ZooKeeper's AdminServer and the Prometheus metrics port.
 
-Start with `ports`, which opens both ports with the HTTP server in `http_port`. Handlers read the server's state only
-through `AdminStatus`. They build a response in small pieces on the server's event loop, so a long response does not
-delay ZooKeeper clients.
+- `ports`: the opening of both ports (start here)
+- `http_port`: the HTTP server
+- `commands`, `json_text`: the AdminServer's commands and their JSON output
+- `metrics_page`, `probes`: `/metrics`, `/live` and `/ready`
+- `pages`: the request and response types
+- `status`: the handlers' only access to the server's state
 
-May import config, protocol and the layers below them. Only `http_port` imports aiohttp, which costs start time and
-memory, so the server imports `ports` only if a port is configured.
+Responses are built in small pieces on the server's event loop, so a long response does not delay ZooKeeper clients.
+
+May import config, protocol and the layers below them. Only `http_port` imports aiohttp. That import costs start time
+and memory, so the server loads `ports` only if a port is configured.
 """

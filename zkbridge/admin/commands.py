@@ -46,8 +46,8 @@ Run = Callable[[AdminStatus, Mapping[str, list[str]]], Fields]
 class Command:
     """One AdminServer command. The first of `names` is its primary name, and the others are aliases.
 
-    A disabled command has an error text in the field `instead`, which recommends an alternative. Only an HTTP client
-    with all permissions on the root znode gets that text.
+    If `instead` is not empty, the command is disabled, and `instead` is an error message that suggests an alternative.
+    Only a client with all permissions on the root znode sees that message.
     """
 
     names: tuple[str, ...]
@@ -388,7 +388,7 @@ def _zabstate(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
 
 
 def _addresses(addresses: list[tuple[str, int]]) -> Value:
-    """Returns a member's addresses in the JSON form of ZooKeeper's class MultipleAddresses: one field per getter."""
+    """Returns a member's addresses as the JSON object that ZooKeeper writes for its class MultipleAddresses."""
     texts = [f"{host}:{port}" for host, port in addresses]
     return {
         "empty": False,

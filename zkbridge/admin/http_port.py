@@ -1,12 +1,12 @@
-"""An HTTP/1.1 monitoring port on aiohttp's low-level server, with limits on connections, time and event-loop use.
+"""The HTTP/1.1 server of a monitoring port, built on aiohttp's low-level server.
 
 Invariants:
 1. At most CONNECTIONS_MAX connections are open, and a further connection is closed at once. ZooKeeper clients have a
    separate limit.
 2. A connection is closed if no complete request arrives within the idle timeout, or if the client does not read a
    response within ANSWER_S.
-3. All responses are built piece by piece through `etcdcore.slicing`, which limits the time that long work takes from
-   the event loop, however many requests arrive at once.
+3. Responses are built in small steps (see `etcdcore.slicing`), so even many concurrent requests take only a limited
+   share of the event loop's time.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ from zkbridge.admin.pages import PageAnswer, PageRequest, Pages
 _log = structlog.get_logger()
 
 CONNECTIONS_MAX: Final = 64
-"""The most open connections on one HTTP port. It suffices for several monitoring tools and spares file descriptors."""
+"""The limit on open connections to one HTTP port. It allows several monitoring tools but saves file descriptors."""
 ANSWER_S: Final = 60.0
 LINGER_S: Final = 1.0
 """How long the server keeps reading and discarding the rest of a request body after it has sent the response."""

@@ -36,7 +36,7 @@ class Entries:
 
 
 _SCALARS: Final = frozenset({bool, int, float, str})
-"""The JSON scalar types. They are formatted without a recursive call, because a list may have a million paths."""
+"""The Python types that are written as JSON scalars."""
 _encode: Final = json.JSONEncoder(ensure_ascii=False).encode
 
 
@@ -55,7 +55,10 @@ def json_pieces(fields: Mapping[str, Value]) -> Iterator[bytes]:
 
 
 def _tokens(value: Value, level: int) -> Iterator[str]:
-    """Yields the JSON text of a value. As in Jackson, objects add a level of indentation and arrays do not."""
+    """Yields the JSON text of a value. As in Jackson, objects add a level of indentation and arrays do not.
+
+    Scalar elements are formatted without recursion, for speed: an array may hold a million paths.
+    """
     if isinstance(value, Mapping):
         value = Entries(value.items())
     elif isinstance(value, Sequence) and not isinstance(value, str):

@@ -57,7 +57,10 @@ _NOT_FOUND: Final = b"""<html>
 
 
 def unserved_method(method: str) -> PageAnswer | None:
-    """Returns None for GET, HEAD and POST. For any other method, returns the response of ZooKeeper's servlets."""
+    """Returns the response to an HTTP method that the pages do not handle, or None for GET, HEAD and POST.
+
+    As in ZooKeeper, OPTIONS gets the list of allowed methods, and all other methods get an error.
+    """
     if method in ("GET", "HEAD", "POST"):
         return None
     if method == "OPTIONS":

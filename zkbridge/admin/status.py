@@ -11,8 +11,8 @@ from zkbridge.tree.acl import Acl
 class AdminStatus(FourLetterStatus):
     """The interface through which the AdminServer, the health probes and `/metrics` read the server's state.
 
-    It extends the interface of the four-letter words. The server keeps running while a long listing is read, so a
-    listing is not a consistent snapshot.
+    It extends the interface of the four-letter words. The state may change while a caller iterates over a long result,
+    so such a result is not a consistent snapshot.
     """
 
     @abstractmethod

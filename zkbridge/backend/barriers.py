@@ -1,4 +1,4 @@
-"""Lets a task await a barrier, which is a linearizable read of the store's revision."""
+"""Lets a task wait until this server has caught up with all committed writes. Such a wait is called a barrier."""
 
 import asyncio
 from typing import Final, final

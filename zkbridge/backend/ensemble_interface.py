@@ -91,14 +91,18 @@ class Ensemble(ABC):
 
     @abstractmethod
     def cut_off_ms(self) -> int:
-        """Returns how long this server has had no contact with a leader or, if it leads, with a majority.
+        """Returns how long this server has been out of contact with the leader.
 
-        Time during which this process was paused does not count.
+        On the leader, returns the time without contact with a majority. Time during which this process was paused does
+        not count.
         """
 
     @abstractmethod
     def is_stranded(self) -> bool:
-        """Returns True if writes in flight cannot complete: all committed entries are applied and no quorum is left."""
+        """Returns True if this server has lost its quorum and has applied all committed entries.
+
+        Its writes in flight then cannot complete.
+        """
 
     @abstractmethod
     def relies_on_survivors(self) -> bool:

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class EnsembleSettings:
-    """A member's name, peers, timing and peer TLS. Fields without a docstring match etcd's flags of the same name.
+    """A Raft member's name, peers, timing and peer TLS.
 
-    `initial_cluster` has the form `name=url,...`.
+    Most fields mirror etcd's flags of the same name. For example, `initial_cluster` has the form `name=url,...`.
     """
 
     name: str
@@ -28,7 +28,7 @@ class EnsembleSettings:
     has_roster: bool = False
     """True if the members are configured by ZooKeeper's `server.N` lines rather than by etcd-style flags.
 
-    These lines have no equivalent of `--initial-cluster-state`, so the server must find out if the cluster exists.
+    There is then no `--initial-cluster-state`, so a new server detects by itself whether to form a cluster or join one.
     """
     is_own_url_guessed: bool = False
     """True if this server's own `server.N` line has a wildcard address, so its peer URL is a guess."""

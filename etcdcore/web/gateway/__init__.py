@@ -1,6 +1,10 @@
 """etcd's JSON gateway: the gRPC API as JSON over HTTP and websockets, under `/v3/`.
 
-Start with `handler`. It finds the method in `routes`, converts JSON to protobuf bytes (`json_split`, `json_read`),
-calls the same method that gRPC would (`call`) and converts the responses back (`json_body`, `json_pieces`,
-`json_write`). May import api, rpc, pb and the layers below them.
+- `handler`: the handling of one HTTP request (start here)
+- `routes`: the gRPC method for each path
+- `json_split`, `json_read`: the conversion of requests from JSON to protobuf
+- `call`: the call of the gRPC method
+- `json_body`, `json_pieces`, `json_write`: the conversion of responses from protobuf to JSON
+
+May import api, rpc, pb and the layers below them.
 """

@@ -1,10 +1,10 @@
-"""A gRPC call made by the JSON gateway. It queues the service's responses for the task of the HTTP request.
+"""A gRPC call made by the JSON gateway. Its responses are queued until the HTTP handler reads them.
 
-The call is counted in the gRPC metrics. The same happens in etcd, whose gateway is a gRPC client of its own server.
+As in etcd, these calls are counted in the gRPC metrics.
 
 Invariants:
-1. The request's task receives all messages in order, and then the status.
-2. When `QUEUED_BYTES_HIGH` bytes are queued, `is_writable` becomes False, so a slow client slows its service.
+1. The HTTP handler receives all responses in order, and then the status.
+2. When `QUEUED_BYTES_HIGH` bytes are queued, `is_writable` becomes False. This is backpressure on the gRPC service.
 """
 
 import asyncio
@@ -106,10 +106,7 @@ class GatewayCall(Call):
         return message
 
     async def wait_writable(self) -> None:
-        """Waits until the HTTP client has read enough responses that its next request may be passed to the service.
-
-        Also returns when the call ends.
-        """
+        """Waits until the queue of responses has free space, or the call has ended."""
         await self._writable.wait()
 
     def cancel(self, code: int = CANCELED, text: str = "context canceled") -> None:

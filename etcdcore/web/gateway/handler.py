@@ -255,7 +255,7 @@ class _Lines(AsyncIterator[bytes]):
     def __init__(self, route: Route, call: GatewayCall, timeout_s: float | None, memory: ResponseMemory) -> None:
         self._memory: Final = memory
         self._holder: Holder | None = None
-        """Counts a large JSON line towards the server's memory limit for responses until the client has read the line.
+        """The memory reservation for a large JSON line that the client has not read yet. None if there is no such line.
         """
         self._route: Final = route
         self._call: Final = call

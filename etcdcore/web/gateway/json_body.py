@@ -25,10 +25,10 @@ def write_small(kind: type[Message], response: bytes) -> bytes:
 
 
 def holder_of_task(memory: ResponseMemory) -> Holder:
-    """Returns a `Holder`, which counts the current HTTP response towards the server's memory limit for responses.
+    """Returns a `Holder`, which records how much memory the current task's HTTP response uses.
 
-    If this client stops reading and other responses need the memory, the client is disconnected. The holder does that
-    by cancelling the task that called this function.
+    If the client stops reading and other responses need the memory, the current task is cancelled, which disconnects
+    the client.
     """
     task = asyncio.current_task()
     assert task is not None

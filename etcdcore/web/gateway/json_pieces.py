@@ -15,7 +15,7 @@ from etcdcore.web.gateway.json_write import empty_message_of, write_field
 PIECE_BYTES: Final = 32 * 1024
 """The number of protobuf bytes that are converted to JSON in one step.
 
-A step takes a few milliseconds if the key-value pairs are tiny.
+In the worst case, which is many tiny key-value pairs, a step blocks the event loop for a few milliseconds.
 """
 _LENGTH_DELIMITED: Final = 2
 
@@ -55,7 +55,10 @@ def _read_field(data: bytes, start: int) -> tuple[int, int, int]:
 
 
 def _end_of_run(data: bytes, tag: int, start: int, end_max: int) -> int:
-    """Skips consecutive fields with this tag from `start`, without passing `end_max`. Returns the offset reached."""
+    """Returns the offset after the consecutive fields with this tag that begin at `start`.
+
+    Only fields that end at or before `end_max` are included.
+    """
     while start < end_max:
         next_tag, _, end = _read_field(data, start)
         if next_tag != tag or end > end_max:

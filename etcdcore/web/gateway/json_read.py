@@ -23,7 +23,7 @@ from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.message import Message
 
 DEPTH_MAX: Final = 100
-"""protobuf's own limit on nesting. The service could not parse a deeper message."""
+"""The maximum nesting depth of a message. It equals the limit of protobuf's parser, which reads the message next."""
 _NUMBER: Final = re.compile(r"(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d{1,4}))?")
 _DIGITS_MAX: Final = 64
 """The longest text that is parsed as an integer, in characters."""

@@ -16,9 +16,9 @@ _INSIDE_STRING: Final = re.compile(rb'["\\]')
 
 @final
 class JsonSplitter:
-    """An incremental splitter: `receive_bytes` returns the JSON objects that the new bytes complete.
+    """Splits a stream of bytes into JSON objects. `receive_bytes` returns each object once it is complete.
 
-    If the input is not an object or an object is too long, `failure` is set and all further input is ignored.
+    An oversized object, or any other kind of JSON value, sets `failure`. All further input is then ignored.
     """
 
     __slots__ = ("_buffer", "_bytes_max", "_depth", "_in_string", "_position", "failure")

@@ -78,10 +78,10 @@ def write_field(message: Message, number: int) -> str:
 
 
 def empty_message_of(scratch: Message, number: int) -> tuple[bool, Message | None]:
-    """Returns (whether the field is repeated, an empty message of the field's type) for one protobuf field.
+    """Looks up the field `number` of the message `scratch`, and returns `(is_repeated, empty_message)`.
 
-    The second value is None for a scalar field. `number` is the field's number in `scratch`. Pass an empty throwaway
-    message as `scratch`, because the returned message is created inside it.
+    `empty_message` has the field's type, or is None for a scalar field. Pass an empty throwaway message as `scratch`,
+    because this function may modify it.
     """
     field = _field_of(scratch, number)
     if field.kind != _MESSAGE:

@@ -1,7 +1,7 @@
 """Metrics of gRPC calls by method, under the names of etcd's gRPC middleware.
 
-For unary methods, the numbers of received and sent messages are computed from the numbers of calls. As in etcd, a
-started call counts as one received message. A finished call counts as one sent message, even if the call failed.
+As in etcd, a unary call counts as one received message when it starts. It counts as one sent message when it ends, even
+if it failed.
 """
 
 from collections.abc import Iterator

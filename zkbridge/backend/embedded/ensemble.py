@@ -18,7 +18,7 @@ _REPLICATE_STATE: Final = "replicate"
 
 @final
 class _NullLeadershipListener(LeadershipListener):
-    """Ignores changes of leader until the server has loaded the tree."""
+    """A placeholder listener that ignores leader changes. It is used until the server has loaded the tree."""
 
     __slots__ = ()
 
@@ -28,7 +28,7 @@ class _NullLeadershipListener(LeadershipListener):
 
 @final
 class _NullListener(EnsembleListener):
-    """Ignores the other servers' messages until the server has loaded the tree."""
+    """A placeholder listener that ignores other servers' messages. It is used until the server has loaded the tree."""
 
     __slots__ = ()
 
@@ -132,7 +132,10 @@ class EmbeddedEnsemble(Ensemble):
         self.listener = listener
 
     def watch_leadership(self, listener: LeadershipListener) -> None:
-        """Reports the current Raft leader and every change to `listener`, and lets this server become the leader."""
+        """Reports the current Raft leader and every later change of leader to `listener`.
+
+        After this call, this server no longer postpones elections in favor of other members.
+        """
         self.leadership_listener = listener
         self.member.set_reluctant(is_reluctant=False)
         listener.leadership_changed(self.member.leader_id, self.member.is_writer)

@@ -101,7 +101,10 @@ class StoreListener(RevisionListener):
 
 @final
 class ForeignWrites(OrderListener):
-    """Warns the ZooKeeper server that an etcd client has submitted a write, and passes on the affected key ranges."""
+    """A listener for the writes of etcd clients.
+
+    It reports the key ranges of each such write to the ZooKeeper server, before the store applies the write.
+    """
 
     __slots__ = ("_listener", "_member")
 

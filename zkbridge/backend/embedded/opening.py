@@ -20,8 +20,9 @@ if TYPE_CHECKING:
 _log = structlog.get_logger()
 
 LEARNERS_MAX: Final = 1024
-"""The limit on learners, which are ZooKeeper's observers. etcd's limit of one is too low: it expects a learner to be
-promoted soon, while an ensemble may keep many observers near distant clients.
+"""The limit on Raft learners, which serve as ZooKeeper's observers.
+
+etcd allows only one, because its learners are soon promoted. An ensemble may keep many observers near distant clients.
 """
 
 BOOTSTRAP_WAIT_S: Final = 1.0

@@ -12,7 +12,10 @@ STATE_PAGE: Final = 10_000
 
 
 def state_pages(member: Member, prefix: bytes, revision: int) -> Iterator[list[StoreEvent]]:
-    """Yields all keys under a prefix as of a revision, in key order. The last page is shorter than the others."""
+    """Yields all keys under a prefix as of a revision, in key order and in pages of STATE_PAGE keys.
+
+    The last page has fewer keys and may be empty.
+    """
     key, end = prefix, prefix_end(prefix)
     while True:
         page = _read_page(member, key, end, revision, STATE_PAGE)

@@ -12,7 +12,7 @@ from zkbridge.summary import Summary
 SLOW_SYNC_S: Final = 1.0
 """The duration above which a log sync counts as slow. It is the default of ZooKeeper's `fsync.warningthresholdms`.
 
-Syncs are counted from histogram buckets, so the effective threshold is 1.024 s.
+Durations are kept only in a histogram, so in effect this is rounded up to the next bucket bound, 1.024 s.
 """
 
 
@@ -30,7 +30,10 @@ class RecoveryEvent:
 
 @final
 class MemberStatistics:
-    """Builds log events and statistics from the embedded store's counters. `open_ms` is how long it took to open."""
+    """Builds log events and statistics from the embedded store's counters.
+
+    `open_ms` is the time that opening the store took at startup.
+    """
 
     __slots__ = ("_checkpoint_times", "_member", "_open_ms", "_sync_times")
 

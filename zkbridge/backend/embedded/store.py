@@ -86,7 +86,7 @@ class EmbeddedBackend(FencedBackend):
     __slots__ = ("_ensemble", "_etcd_urls", "_peers", "_statistics", "_writes", "member")
 
     def __init__(self, member: Member | None, ensemble: EmbeddedEnsemble | None = None) -> None:
-        """If `member` is None, the caller must supply the Raft member through `attach` before using the store."""
+        """Creates the backend. If `member` is None, call `attach` with the Raft member before using the backend."""
         self._ensemble: Final = EmbeddedEnsemble() if ensemble is None else ensemble
         if member is not None:
             self.attach(OpenedMember(member))

@@ -4,12 +4,12 @@ Only the leader or a standalone server writes. It first puts a special key, the 
 that this key is unchanged, so a deposed leader's writes fail. A session's write becomes this transaction:
 
     if the fence key is unchanged and the session's key exists:    apply the deletes and puts
-    else if the fence key is unchanged:                            put the fence key, which fails all later writes
+    else if the fence key is unchanged:                            change the fence key, so that later writes fail too
 
 Invariants:
 1. A write allocates only its operations, a `Txn` and a `Write`. The compares and the else branch are cached.
-2. The server's listener (`RevisionSink`) receives its own applied write as a `WriteToken` without events. It receives
-   every other revision as events.
+2. When one of this server's writes is applied, the server is passed only the write's handle (`WriteToken`). For every
+   other revision it is passed the events.
 """
 
 from collections.abc import Sequence

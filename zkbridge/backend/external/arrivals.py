@@ -10,12 +10,11 @@ write in flight:
     response: revision 9               delivered without waiting for the watch, since 9 directly follows 8
 
 Invariants:
-1. The server's listener (`RevisionSink`) receives revisions in order and once each, either as its own writes or as
-   events.
-2. A revision is held back only while this server has a write in flight to one of the revision's keys.
+1. The server receives each revision once and in order, either as its own writes or as events.
+2. The oldest queued revision is held back only while this server has a write in flight to one of its keys.
 3. A `RevisionWaiter` is notified once its revision is delivered, whichever etcd client made that revision.
-4. Between `lose_history` and `replaced` the in-memory tree may be stale, so nothing is delivered and no waiter is
-   notified.
+4. If the watch has missed revisions, nothing is delivered and no waiter is notified until the in-memory tree is
+   reloaded.
 """
 
 from abc import abstractmethod
@@ -117,10 +116,10 @@ class Arrivals:
         return True
 
     def was_skipped(self, revision: int) -> bool:
-        """Returns True if the etcd watch failed to report `revision`, at which this server made a write.
+        """Returns True if the etcd watch skipped `revision`, at which this server made a write.
 
-        Call it when the in-memory tree has reached that revision without the write being reported. False means the
-        harmless cause: the tree was reloaded from etcd at that revision or a later one.
+        Call it only if the in-memory tree has reached `revision` but the write was never delivered. Returns False if a
+        reload of the tree from etcd already included the write.
         """
         return revision > self._loaded_revision
 
@@ -150,7 +149,7 @@ class Arrivals:
 
     @property
     def missing(self) -> int:
-        """The lowest revision that a callback waits for, if the etcd watch has not reported it yet. Otherwise 0."""
+        """The lowest revision that any callback waits for. It is 0 if none waits, or if that revision has arrived."""
         if not self._waiters:
             return 0
         revision = self._waiters[0][0]

@@ -1,12 +1,12 @@
 """Chooses which queued writes share the next etcd transaction. The module does no I/O.
 
-The writes of one session within a transaction form a chain. Without chains, a client that pipelines would get only one
-write done in each round trip. The price is that writes can share a zxid, unless `--no-etcd-merge` is set.
+A transaction may hold several writes of one session, which are called a chain. This lets a pipelining client complete
+more than one write in a round trip. The price is that writes can share a zxid, unless `--no-etcd-merge` is set.
 
-A write whose compares fail must fail only the later writes of its own session. Nesting each write in the success branch
-of the previous write achieves that, but costs etcd more. So a chain is first sent flat, with all compares together, and
-is sent again nested if that fails. etcd evaluates all compares against the state before the transaction. For writes of
-the sessions A, B and C:
+If a write's compares fail, only that write and the later writes of its session may fail. Nesting each write in the
+success branch of the previous write achieves that, but costs etcd more. So a chain is first sent with all its compares
+together, and is resent nested only if they fail. etcd evaluates all compares against the state before the transaction.
+For writes of the sessions A, B and C:
 
     queued: A1 B1 A2 C1         txn: [if A1 and A2 then A1, A2] [if B1 then B1] [if C1 then C1]
     if chain A fails:                [if A1 then (A1, [if A2 then A2])]
@@ -14,9 +14,8 @@ the sessions A, B and C:
 Invariants:
 1. A write is chosen only if all earlier queued writes of its session are chosen too, and the session has no transaction
    in flight.
-2. A transaction stays within etcd's limits. As in `checkTxnRequest` (etcd's `api/v3rpc/key.go`), operations are counted
-   along each path of nested transactions: the number of chains, plus the larger of each write's compares and
-   operations.
+2. A transaction stays within etcd's limits. Its operation count is the number of chains plus the operations of the
+   largest chain, as in `checkTxnRequest` (etcd's `api/v3rpc/key.go`).
 """
 
 from collections.abc import Iterable
@@ -28,9 +27,10 @@ Chain = list[GuardedWrite]
 
 
 def operation_count(write: GuardedWrite) -> int:
-    """Returns how many operations a write counts toward etcd's `--max-txn-ops`.
+    """Returns the size of a write as counted against etcd's limit `--max-txn-ops`.
 
-    One operation is reserved for a nested transaction, because the session's next write may be nested in this one.
+    That is the number of its compares or of its operations, whichever is larger. The operations include one extra,
+    because the session's next write may be nested in this write.
     """
     return max(len(write.guards), len(write.puts) + len(write.deletes) + 1)
 
@@ -67,9 +67,10 @@ class Limits:
 
 
 def take_batch(waiting: list[GuardedWrite], busy: Iterable[int], limits: Limits) -> tuple[list[Chain], Chain]:
-    """Chooses the writes for the next transaction. Returns them grouped by session, and the writes that stay queued.
+    """Chooses the writes for the next transaction, and returns `(chosen, remaining)`.
 
-    Both results keep the order of `waiting`. `busy` holds the sessions whose writes must not be sent now.
+    `chosen` has one list of writes for each session. Both results keep the order of `waiting`. The writes of the
+    sessions in `busy` are not chosen.
     """
     chains: dict[int, Chain] = {}
     costs: dict[int, int] = {}

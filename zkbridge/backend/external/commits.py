@@ -4,9 +4,10 @@ Invariants:
 1. At most `TRANSACTIONS_MAX` transactions are in flight. Writes that arrive meanwhile share the next transaction.
 2. A transaction without a response is sent again. Its compares ensure that it is applied at most once.
 3. If etcd rejects one write (no permission, no space), other sessions' writes in the same request do not fail with it.
-4. A write whose compares fail takes down only the later writes of its session. So if a session's writes fail together,
-   they are sent again as nested transactions, which shows how many of them succeed.
-5. A write counts as not applied only if etcd's error proves that, or if its compares still hold after a final error.
+4. If a write's compares fail, the earlier writes of its session can still succeed. To achieve that, writes that failed
+   as a group are resent as nested transactions.
+5. After an error, a write is reported as not applied only with proof: either the kind of error shows it, or the write's
+   compares still hold.
 """
 
 from __future__ import annotations
@@ -35,10 +36,10 @@ A higher limit would spread the writes over more transactions, and etcd's cost g
 """
 TRANSACTIONS_UNMERGED_MAX: Final = 64
 NESTED_AFTER_LOSS: Final = 100
-"""The number of transactions that use the nested encoding after a write conflict, since conflicts come in bursts.
+"""After a write conflict, this many transactions nest each write inside the previous write of its session.
 
-Normally a session's writes in one transaction succeed or fail together, and a failed group is resent nested. Nesting
-each write inside the previous one costs etcd more, but lets the writes before a conflict succeed at once.
+Nesting costs etcd more, but the writes before a conflict then succeed without being resent. That pays off for a while,
+because conflicts come in bursts.
 """
 WRITE_DEADLINE_S: Final = 10.0
 """How long a write is retried. ZooKeeper's followers wait equally long for their leader (syncLimit)."""
@@ -56,10 +57,10 @@ _TRANSIENT_ERRORS: Final = frozenset(
         "etcdserver: revision of auth store is old",
     }
 )
-"""etcd's temporary errors after which nothing was applied, so the write is retried.
+"""etcd's temporary errors. They guarantee that nothing was applied, so the write is retried.
 
-The etcd client library renews an invalid auth token once by itself. That may not be enough, because an administrator
-may make several changes to users and roles in a row.
+The auth errors are listed although the etcd client already renews its token once. Several changes to users or roles in
+a row can invalidate the new token too.
 """
 
 
@@ -67,9 +68,8 @@ may make several changes to users and roles in a row.
 class Commits:
     """Sends the writes queued in `outbox` to etcd, and passes etcd's responses back to `outbox`.
 
-    Each transaction runs as a task in `group`. A write's result cannot always be reported until the etcd watch has
-    caught up. So after each response this class calls `check_progress`, which requests a progress notification if
-    needed.
+    Each transaction runs as a task in `group`. The callback `check_progress` is called after each response. It should
+    request a progress notification from the etcd watch if a write's result is waiting for the watch to catch up.
     """
 
     def __init__(
