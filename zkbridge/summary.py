@@ -27,8 +27,7 @@ _NO_VALUE: Final = -(2**61)
 class Summary:
     """Accumulates integer observations, such as latencies in milliseconds.
 
-    `count` and `total` survive a reset, because Prometheus treats them as counters. Consecutive observations are often
-    equal, so they are stored run-length encoded. Recording a repeated value then costs only one addition.
+    `count` and `total` survive a reset, because Prometheus treats them as counters.
     """
 
     __slots__ = (
@@ -48,6 +47,7 @@ class Summary:
 
     def __init__(self, kept: int = KEPT) -> None:
         self._kept: Final = kept
+        # Consecutive values are often equal. They are run-length encoded, so that a repeat costs one addition.
         # The current run, and a ring of earlier runs. The ring holds `kept` runs, so at least `kept` values.
         self._run_value = _NO_VALUE
         self._run_length = 0

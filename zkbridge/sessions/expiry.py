@@ -66,7 +66,10 @@ class Session:
         self.peer_port = port
 
     def mark_never_expiring(self) -> None:
-        """Turns off timeout tracking, for a session that is in no expiry queue and ends when its connection closes."""
+        """Turns off timeout tracking for this session.
+
+        Use it only for a session that is in no expiry queue and ends when its connection closes.
+        """
         self.fresh_until_ms = _NEVER_MS
 
     def take_holder(self) -> "SessionHolder | None":
@@ -93,7 +96,7 @@ class SessionHolder:
 
 @final
 class ExpiryQueue:
-    """Orders sessions by their expiry deadline. The owner must call `expired` at least twice per tick."""
+    """A queue of sessions, ordered by expiry deadline. Its method `expired` must be called at least twice per tick."""
 
     __slots__ = ("_buckets", "_hold_until_ms", "_next_ms", "_polled_ms", "_tick_ms")
 
@@ -142,11 +145,11 @@ class ExpiryQueue:
     def expired(self, now_ms: int, delay_ms: int = 0) -> list[Session]:
         """Removes and returns the sessions whose deadline passed at least `delay_ms` ago, oldest first.
 
-        Unlike in ZooKeeper, if the process was paused (no call for more than two ticks), nothing expires for one more
-        tick. The server first has to read what the clients sent during the pause.
+        If the previous call was more than two ticks ago, no session expires during the next tick.
         """
         tick_ms = self._tick_ms
         if now_ms - self._polled_ms > 2 * tick_ms:
+            # The process was paused. Unlike ZooKeeper, this server first reads what the clients sent in the meantime.
             self._hold_until_ms = now_ms + tick_ms
         self._polled_ms = now_ms
         sessions: list[Session] = []

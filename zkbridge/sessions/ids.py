@@ -1,6 +1,8 @@
 """Generates session ids that are unique across servers and restarts.
 
-    id: low byte of the server id | start time in milliseconds, low 40 bits | counter u16, which carries into the time
+    id: low byte of the server id | start time in milliseconds, low 40 bits | counter u16
+
+When the counter overflows, the time field is incremented.
 
 For example, server 1 that started at millisecond 0x1bc3d2 issues 0x1000000_1bc3d2_0000, ..0001, and so on. A process
 that issues fewer than 65,536 ids per millisecond never reaches the ids of a process that starts later. In an ensemble,
@@ -31,7 +33,10 @@ class SessionIds:
     __slots__ = ("_low", "_server_id")
 
     def __init__(self, server_id: int, start: int) -> None:
-        """Starts the sequence at `start`: the time in milliseconds, or a random number if server ids can collide."""
+        """Builds the first session id from `server_id` and `start`.
+
+        `start` is the current time in milliseconds. In an ensemble, it is a random number instead.
+        """
         assert server_id >= 0, f"server id {server_id}, expected 0 or more"
         self._server_id: Final = min(server_id & 0xFF, SERVER_ID_MAX)
         self._low = (start << _COUNTER_BITS) & _LOW_MASK

@@ -15,7 +15,7 @@ from typing import final
 
 
 def bridge_name(member_id: int) -> str:
-    """Returns the name of the server that embeds this Raft member: the member id in hexadecimal."""
+    """Returns a server's name in an ensemble, which is its Raft member id in hexadecimal."""
     return f"{member_id:x}"
 
 

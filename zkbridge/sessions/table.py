@@ -78,7 +78,10 @@ class SessionTable:
         return session
 
     def changed(self, session_id: int, timeout_ms: int, password: bytes, now_ms: int) -> None:
-        """Updates a session's timeout and password after a reconnect or an etcd client changed them in the store."""
+        """Sets a session's timeout and password to the values that were just written to the store.
+
+        The write comes from a client's reconnect, or directly from an etcd client.
+        """
         session = self._sessions.get(session_id)
         if session is None:
             return
@@ -154,11 +157,9 @@ class SessionTable:
             self.touch(session, now_ms)
 
     def reset_touch_filter(self, session_ids: Iterable[int]) -> None:
-        """Ensures that the next request of each of these sessions is recorded as activity and reported to the leader.
-
-        For speed, a request is normally not recorded if it would leave the session's rounded deadline unchanged. But
-        the leader rounds deadlines to different tick boundaries, so the same request may extend the deadline there.
-        """
+        """Ensures that each given session's next request is recorded as activity and reported to the leader."""
+        # For speed, a request is normally recorded only if it extends the session's rounded deadline. But the leader
+        # rounds to different tick boundaries, so a request may extend the deadline on the leader and not here.
         for session_id in session_ids:
             session = self._sessions.get(session_id)
             if session is not None:

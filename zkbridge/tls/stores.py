@@ -6,9 +6,8 @@
 The format is detected from the content, because keytool has written PKCS12 into `.jks` files since Java 9. A real JKS
 file is rejected, and the error gives the keytool command that converts the file.
 
-One PKCS12 file may serve as both stores. The certificates of the key's chain must not be trusted merely for being in
-the file, but nothing marks them as untrusted. The loader therefore removes one copy of each certificate of the
-chain, and trusts the rest. A CA that is also meant to be trusted remains, because the file has it twice.
+One PKCS12 file may serve as both stores. A CA in the server's own certificate chain is then trusted only if it was also
+added to the file as a trusted certificate.
 
 A PEM block of the type `TRUSTED CERTIFICATE` is read as a plain certificate. Its trust settings are ignored, as in
 ZooKeeper.
@@ -91,6 +90,8 @@ def read_trust_store(store: StoreFile) -> tuple[x509.Certificate, ...]:
         entries = _load_pkcs12(store, data, passwords)
         trusted = [other.certificate for other in entries.additional_certs]
         if entries.cert is not None:
+            # Nothing distinguishes the key's chain from the trusted certificates, so one copy of each certificate of
+            # the chain is removed. A CA that is also meant to be trusted remains, because the file has it twice.
             for certificate in _chain(entries.cert.certificate, trusted):
                 trusted.remove(certificate)
     if not trusted:
@@ -140,7 +141,7 @@ def _read(store: StoreFile) -> tuple[bytes, bool]:
 
 
 def _open(load: Callable[[bytes], _Opened], passwords: Sequence[bytes]) -> _Opened:
-    """Calls `load` with each password until one works. Raises the ValueError of the last attempt."""
+    """Tries `load` with each password and returns the first result. Raises the last ValueError if all fail."""
     for password in passwords[:-1]:
         with contextlib.suppress(ValueError):
             return load(password)

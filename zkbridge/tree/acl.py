@@ -21,7 +21,7 @@ ADMIN: Final = 16
 ALL: Final = 31
 
 DEFAULT_SCHEMES: Final = frozenset(("digest", "ip"))
-"""The ACL schemes that a server without TLS and SASL supports, apart from `world` and `auth`."""
+"""The ACL schemes that a server without TLS and SASL supports in addition to `world` and `auth`."""
 
 
 @final
@@ -118,7 +118,7 @@ class Credentials:
     - `added` lists the identities in the order in which they were added.
     - `ids` lists them in ZooKeeper's hash order, which clients see in whoAmI and in expanded `auth` ACL entries.
     - `is_super` makes every ACL check pass (the scheme `super`, or skipACL).
-    - `any_sasl_user` is a SASL user name whose permissions apply to every SASL user, or "" for none.
+    - `any_sasl_user` is a user name, or "" for none. A `sasl` ACL entry with this name matches every SASL user.
     """
 
     __slots__ = ("added", "any_sasl_user", "ids", "is_super")
@@ -192,7 +192,7 @@ def _is_match(scheme: str, id: str, expression: str, any_sasl_user: str) -> bool
 
 
 def _is_user_scheme(scheme: str) -> bool:
-    """Returns True if the scheme's ids identify a user, unlike those of `ip`, which only give an address."""
+    """Returns True for the ACL schemes whose ids name a user: `digest`, `x509` and `sasl`."""
     return scheme == "digest" or scheme == "x509" or scheme == "sasl"
 
 
@@ -201,11 +201,13 @@ def fixup_acl(
 ) -> Acl | int:
     """Validates a request's ACL and replaces its `auth` entries by the client's identities.
 
-    Returns the ACL to store, or an error code: INVALID_ACL, or MARSHALLING_ERROR for a null id, on which ZooKeeper
-    throws an exception. `schemes` are the schemes that this server supports apart from `world` and `auth`. As in
-    ZooKeeper, duplicates are removed before the replacement, so two `auth` entries can still produce duplicates.
+    `schemes` are the schemes that this server supports in addition to `world` and `auth`.
 
-    Unlike in ZooKeeper, the ACL is invalid if its `auth` entries expand beyond EXPANDED_BYTES_MAX.
+    Returns the ACL to store, or an error code:
+    - MARSHALLING_ERROR if an entry's id is null.
+    - INVALID_ACL if the ACL is invalid. Unlike in ZooKeeper, this includes an ACL whose `auth` entries expand to more
+      than EXPANDED_BYTES_MAX bytes.
+
     Source: ZooKeeper PrepRequestProcessor.fixupACL.
     """
     if not requested:
@@ -221,6 +223,7 @@ def fixup_acl(
         perms = entry.perms
         scheme = entry.id.scheme
         id = entry.id.id
+        # As in ZooKeeper, duplicates are removed before `auth` is expanded, so the result can still have duplicates.
         if (perms, scheme, id) in seen:
             continue
         seen.add((perms, scheme, id))
@@ -238,7 +241,7 @@ def fixup_acl(
         if scheme != "world" and scheme not in schemes:
             return INVALID_ACL
         if id is None:
-            return MARSHALLING_ERROR
+            return MARSHALLING_ERROR  # ZooKeeper throws an exception here.
         if not _is_valid_id(scheme, id):
             return INVALID_ACL
         fixed.append(AclEntry(perms, scheme, id))

@@ -5,7 +5,7 @@ values, so applying it takes a few assignments. A change does not carry its revi
 commit.
 
 Invariants:
-1. `stat` is None until `Replica.apply` has run, and stays None unless `wants_stat` is set.
+1. `ZnodeChange.stat` is None until the change is applied, and stays None unless the change's `wants_stat` is set.
 2. `Replica.apply` sets `ZnodeDeleted.acl` to the znode's last ACL, which decides who may receive the watch event.
 """
 
@@ -59,8 +59,8 @@ class DataSet(ZnodeChange):
 class ZnodeCreated(ZnodeChange):
     """Creates a znode, increments the parent's count of created children and updates the parent's pzxid.
 
-    A znode's czxid is normally the create_revision of its etcd key. `reborn` marks the exception: one multi deleted the
-    znode and created it again, so the etcd key was only overwritten and kept its old create_revision.
+    `reborn` is True if one multi deleted the znode and created it again. The znode's etcd key is then only overwritten,
+    so the znode's czxid differs from the key's create_revision. Normally the two are equal.
     """
 
     __slots__ = ("acl", "ctime_ms", "data", "owner", "parent", "reborn")
@@ -159,10 +159,10 @@ OF_CZXID: Final = -1
 @final
 @mypyc_attr(acyclic=True)
 class CreatedCountSet(ZnodeChange):
-    """Sets a znode's pzxid and the number of children ever created under the znode. Fires no watch.
+    """A change that sets a znode's pzxid and its count of children ever created. It fires no watch.
 
-    etcd stores both values in a key of their own, next to the key with the znode's data. This change reflects a write
-    or a delete of that key. `pzxid` is one of:
+    These two values have their own etcd key, separate from the znode's data. This change results from a write or
+    delete of that key. `pzxid` is one of:
     - a positive revision, which becomes the znode's pzxid;
     - 0, which selects the revision that is being applied;
     - `OF_CZXID`, which resets the pzxid to the znode's czxid because the key was deleted.

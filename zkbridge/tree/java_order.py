@@ -100,7 +100,10 @@ class JavaHashSet:
         return items if len(items) < 2 else _in_bins(items, self._table_size)
 
     def clone(self) -> "JavaHashSet":
-        """Copies the set like `HashSet.clone`: into the smallest table that fits, in iteration order."""
+        """Returns a copy like Java's `HashSet.clone`.
+
+        Java sizes the copy's hash table for the current number of items, so the iteration order can change.
+        """
         copy = JavaHashSet()
         items = self.ordered()
         if items:
@@ -146,8 +149,8 @@ def concurrent_order(codes: list[int]) -> list[int]:
 def _transferred(bin: list[int], spread: list[int], bit: int, wanted: int) -> list[int]:
     """Returns one of the two bins into which a Java `ConcurrentHashMap` splits `bin` when its table doubles.
 
-    An item is an index into `spread`, the list of hash codes. The item belongs to the returned bin if `spread[item] &
-    bit == wanted`. The items are in the order that Java's resize produces.
+    A bin is a list of indexes into the hash codes `spread`. The result has, in Java's order, each index `i` for which
+    `spread[i] & bit == wanted`.
     """
     # Java finds the longest tail of the old bin whose items all go to the same new bin, and moves that tail unchanged.
     # It then prepends the earlier items one by one, which reverses their order.

@@ -14,9 +14,9 @@ is applied.
 A multi is planned on a temporary overlay, which is merged into the main overlay only if all operations succeed.
 
 Some writes need the revision of an earlier write, so they wait until that write is applied. For example, setACL
-rewrites the znode's etcd key and must store the unchanged mzxid in it. A stream of newer writes to the znode could
-starve the waiting write, which therefore reserves the znode. New creates, deletes and setData requests that affect a
-reserved znode wait until the writes now in flight have a result.
+rewrites the znode's etcd key and must store the unchanged mzxid in it. To keep newer writes from starving the waiting
+write, the znode is marked as reserved. New creates, deletes and setData requests that affect a reserved znode wait
+until the writes now in flight have a result.
 
 Invariants:
 1. A copy is at least as new as the replica's znode, and never outlives the last plan that changed the copy.
@@ -160,8 +160,8 @@ class OverlayWrite(WriteToken):
 class Overlay:
     """The committed in-memory tree (`replica`) plus the writes in flight. New writes are validated against it.
 
-    A multi is validated on a temporary overlay, so that a failed multi is easy to discard. Only such an overlay has
-    `under`, the server's main overlay, from which it copies the znodes.
+    A multi is validated on a temporary overlay, so that a failed multi is easy to discard. For a temporary overlay,
+    `under` is the server's main overlay. For the main overlay, it is None.
     """
 
     __slots__ = (
@@ -279,11 +279,12 @@ class Overlay:
         return None if record is None else record.bridge
 
     def ephemerals_of(self, session_id: int) -> list[str]:
-        """Returns the paths of the session's ephemerals after the writes in flight, in ZooKeeper's order of deletion.
+        """Returns the paths of the ephemerals that the session will own once the writes in flight are applied.
 
-        ZooKeeper clones the set of applied ephemerals and replays the outstanding changes on the clone.
-        Source: ZooKeeper PrepRequestProcessor, closeSession.
+        The paths are in the order in which ZooKeeper deletes them. Source: ZooKeeper PrepRequestProcessor,
+        closeSession.
         """
+        # ZooKeeper clones the HashSet of the session's committed ephemerals and replays the writes in flight on it.
         applied = self.replica.ephemerals.get(session_id)
         pending = self._pending
         created = self._ephemerals.get(session_id)
@@ -337,7 +338,7 @@ class Overlay:
     def reserve(self, path: str) -> None:
         """Makes new writes to `path` wait until all writes that are now in flight have a result.
 
-        A write that must wait for earlier writes to `path` calls this, so that newer writes cannot starve it.
+        This keeps new writes from starving a write to `path` that is already waiting.
         """
         if self._under is not None:
             self._under.reserve(path)
@@ -379,11 +380,11 @@ class Overlay:
     # The life cycle of a plan
 
     def record(self, plan: OverlayWrite) -> None:
-        """Marks the znodes and the session that a write changed with the write's sequence number.
+        """Stores the sequence number of the write `plan` in each znode and session that the write changed.
 
-        When the write is applied, the number shows whether a later write has changed the same znode again. Call this
-        method before validating the next write.
+        Call it before validating the next write.
         """
+        # `settle` compares these numbers to find out whether a later write has changed the same znode again.
         seq = self._newest_seq = plan.seq
         for znode in plan.changed_znodes:
             znode.seq = seq

@@ -12,8 +12,7 @@ recomputes them at each start. An update writes no etcd key, changes neither ver
 Limits are checked only with `enforceQuota`. The check uses the committed tree, which excludes writes in flight and
 earlier operations of the same multi. A hard limit rejects the write. A soft limit logs a warning.
 
-Unlike ZooKeeper, which crashes in both cases, this server recomputes unparsable stats at the next change and ignores
-limits on the root.
+Unparsable stats are recomputed at the next change, and limits on the root are ignored. ZooKeeper crashes in both cases.
 
 Source: ZooKeeper StatsTrack, Quotas, DataTree (updateQuotaStat, getCounts, setupQuota), ZooKeeperServer.checkQuota.
 """
@@ -41,7 +40,10 @@ WARNINGS_MAX: Final = 100
 """The most quota warnings that wait to be logged. Warnings about further paths are dropped."""
 
 NAMESPACES_MAX: Final = 10_000
-"""The most top-level znodes for which quota violations are counted. Clients choose the names, hence the bound."""
+"""The most top-level znodes that get a counter of quota violations.
+
+Without a limit, clients could create any number of counters.
+"""
 
 FIGURES_BYTES_MAX: Final = 1024
 """The most data that a quota's limits or stats znode may hold. Longer data counts as unparsable.
@@ -86,11 +88,12 @@ def parse_figures(data: bytes | None) -> dict[str, int] | None:
 def encode_figures(figures: dict[str, int]) -> bytes:
     """Encodes the data of a quota's limits or stats znode, as ZooKeeper's StatsTrack.toString does.
 
-    `count` and `bytes` come first. If there are other pairs, an extra "=" precedes them, so that old parsers skip them.
+    Examples are `count=4,bytes=59` and `count=-1,bytes=-1=;byteHardLimit=100`.
     """
     text = f"count={figures.get(COUNT, NO_LIMIT)},bytes={figures.get(BYTES, NO_LIMIT)}"
     others = sorted([name for name in figures if name not in (COUNT, BYTES)])
     if others:
+        # The extra "=" makes old parsers skip the remaining pairs.
         text += "=" + "".join([f";{name}={figures[name]}" for name in others])
     return text.encode()
 
@@ -130,7 +133,7 @@ class Quotas:
         self._lengths: Final[set[int]] = set()
         """The string lengths of all paths that have or had a quota.
 
-        This speeds up the search for the quota above a znode, which skips every ancestor path of another length.
+        To find a znode's quota, only the ancestor paths of these lengths need to be looked up.
         """
         self.exceeded: Final[dict[str, int]] = {}
         """The number of rejected writes per top-level znode (mntr's quota_exceeded_error_per_namespace)."""
@@ -172,10 +175,14 @@ class Quotas:
         added: int,
         added_bytes: int,
     ) -> int:
-        """Checks a write that adds `added` znodes and `added_bytes` bytes against the quota on the path `over`.
+        """Checks whether a write that adds `added` znodes and `added_bytes` bytes exceeds a quota.
 
-        `limits` and `stats` are the data of the quota's two znodes. Returns OK or QUOTA_EXCEEDED. As in ZooKeeper,
-        unparsable data gives MARSHALLING_ERROR.
+        - `over` is the path that has the quota.
+        - `namespace` is the top-level znode under which a rejected write is counted.
+        - `limits` and `stats` are the data of the quota's `zookeeper_limits` and `zookeeper_stats` znodes.
+        - `has_stats` is False if `zookeeper_stats` does not exist. No limit is then enforced.
+
+        Returns OK or QUOTA_EXCEEDED. As in ZooKeeper, unparsable data gives MARSHALLING_ERROR.
         """
         wanted = parse_figures(limits)
         if wanted is None:

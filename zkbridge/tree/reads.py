@@ -23,7 +23,10 @@ _NULL: Final = _INT.pack(-1)
 _EMPTY_VECTOR: Final = pack_length(0)
 
 MULTI_READ_BYTES_MAX: Final = 16 * 1024 * 1024
-"""The maximum size of a multiRead reply. A 1 MB request can read one large znode many thousands of times."""
+"""The maximum size of a multiRead reply.
+
+Without a limit, one request could exhaust memory by reading a large znode thousands of times.
+"""
 
 _OP_ERROR: Final = -1
 _OP_GET_DATA: Final = 4

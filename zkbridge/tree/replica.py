@@ -44,10 +44,9 @@ CONFIG_ACL: Final = tuple(_CONFIG_ENTRIES)
 CONFIG_AVERSION: Final = -1
 """The initial ACL version (aversion) of `/zookeeper/config`, the only built-in znode with a read-only ACL."""
 CONFIG_VERSION: Final = -1
-"""The data version of `/zookeeper/config` while that znode holds the ensemble's member list.
+"""The data version that marks the data of `/zookeeper/config` as the ensemble's member list.
 
-The value distinguishes the member list from data that a client wrote, because setData reaches the version -1 only by
-integer overflow.
+Data that a client wrote has another version, unless the 32-bit version counter overflows.
 """
 
 CHILD_LISTS_MAX: Final = 10_000
@@ -124,7 +123,10 @@ class Replica:
         self._make_system_znodes()
 
     def _make_system_znodes(self) -> None:
-        """Creates the four built-in znodes, such as `/zookeeper`. Each gets an etcd key only once it changes."""
+        """Creates the four built-in znodes, such as `/zookeeper`, in memory.
+
+        A built-in znode is not stored in etcd until a write changes it.
+        """
         for path in sorted(SYSTEM_PATHS):
             self.znodes[path] = Znode(b"", OPEN_ACL, 0, 0, 0)
             self.data_bytes += len(path)
@@ -406,7 +408,10 @@ class Replica:
             self.ttl_znodes.remove(path)
 
     def znode_count(self) -> int:
-        """Returns the number of znodes, including system znodes. ZooKeeper's "Node count" counts the root twice."""
+        """Returns the number of znodes, including the built-in ones.
+
+        This is one less than ZooKeeper's "Node count", which counts the root twice.
+        """
         return len(self.znodes)
 
     # Self-check

@@ -53,7 +53,10 @@ _KNOWN_KEYWORDS: Final = frozenset(
         *("INITIALS", "GENERATION", "EMAIL", "EMAILADDRESS", "UID", "SERIALNUMBER"),
     )
 )
-"""The attribute keywords that Java accepts when it parses an X.500 name. Java prints only the subset `_KEYWORDS`."""
+"""The attribute keywords that Java accepts when it parses an X.500 name.
+
+Java uses fewer keywords when it formats a name. Those are in `_KEYWORDS`.
+"""
 _OID_TEXT: Final = re.compile(r"(?:[01]\.[1-3]?[0-9]|2\.(?:0|[1-9][0-9]*))(?:\.(?:0|[1-9][0-9]*))*")
 _QUOTED: Final = re.compile(r'"(?:[^"\\]|\\[0-9A-Fa-f]{2}|\\[,=+<>#;"\\\n])*"[ \n]*')
 _HEXADECIMAL: Final = re.compile(r"#(?:[0-9A-Fa-f]{2})+")

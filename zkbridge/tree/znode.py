@@ -1,9 +1,9 @@
 """The in-memory znode, and the encoding of its owner field (session, container or TTL).
 
-Invariants:
+Invariants of the class `Znode`:
 1. `created_count` counts the children ever created (ZooKeeper's internal cversion). A delete does not lower it.
 2. `children` is None or a non-empty set.
-3. `stat_cache` is None or the encoded fields. Code that changes a field must clear it.
+3. `stat_cache` is None or the znode's encoded Stat. Code that changes a field of the Stat must clear the cache.
 """
 
 from typing import Final, final

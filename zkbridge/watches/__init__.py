@@ -1,7 +1,10 @@
 """ZooKeeper watches: registers them, fires their events, and restores them after a client reconnects.
 
-Start with `table`. `events` encodes a notification, and `resume` implements setWatches. The package does no I/O. It may
-import tree, jute, summary, types and errors.
+- `table`: the watches of all connections (start here)
+- `events`: the encoding of a notification
+- `resume`: the setWatches request
+
+The package does no I/O. It may import tree, jute, summary, types and errors.
 
 Invariants:
 1. A watch belongs to one connection and is removed when that connection closes.

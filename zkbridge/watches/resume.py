@@ -43,9 +43,8 @@ def resume_watches(
     `relative_zxid` is the last zxid that the client saw. If a znode has changed since then, its one-shot watch fires at
     once. All other watches are registered again. Paths are handled in list order, and ACLs are not checked.
 
-    Returns OK, or stops with MARSHALLING_ERROR at a null list or at a null path of a one-shot watch. As in ZooKeeper,
-    the watches that were set before the error stay. Raises ProtocolError if the connection exceeds its limit on
-    watches.
+    Returns OK, or MARSHALLING_ERROR if a list is null or a one-shot watch has a null path. As in ZooKeeper, the watches
+    that were registered before the error remain. Raises ProtocolError if the connection has too many watches.
     """
     if data_paths is None:
         return MARSHALLING_ERROR

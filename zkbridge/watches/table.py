@@ -1,7 +1,7 @@
 """The watch table of one server: records which connections watch which paths, and sends them events.
 
-ZooKeeper keeps two tables, one for data watches and one for child watches. Each (connection, path) entry there holds a
-set of watch modes. A mode always appears in the same tables, so this module uses four plain maps instead:
+There is one map for each of the four kinds of watch. ZooKeeper instead keeps a data table and a child table, and stores
+a set of watch modes for each connection and path. The two layouts are equivalent:
 
     map          in ZooKeeper's tables                    set by
     _data        data, STANDARD                           exists, getData
@@ -58,10 +58,10 @@ WATCHER_PERSISTENT_RECURSIVE: Final = 5
 LENGTH_BYTES: Final = 4
 
 WATCHES_OF_ONE_KIND_MAX: Final = 1_000_000
-"""The most watches of one kind on one connection. ZooKeeper has no limit.
+"""The most watches of one kind (data, child, persistent or recursive) on one connection. ZooKeeper has no limit.
 
-At about 200 bytes per watch, one client can pin less than 1 GB. A connection that exceeds the limit is closed, because
-silently not setting a watch would break its client.
+A watch takes about 200 bytes, so one connection's watches take less than 1 GB of memory. A connection that exceeds the
+limit is closed, because silently ignoring a watch would break the client.
 """
 
 SWEEP_STEP: Final = 1000
@@ -135,8 +135,7 @@ class WatchTable:
         self._recursive_lengths: Final[set[int]] = set()
         """The string lengths of all paths that have or had a recursive watch.
 
-        This speeds up the search for recursive watches above a znode, which skips every ancestor path of another
-        length.
+        To find the recursive watches above a znode, only the ancestor paths of these lengths need to be looked up.
         """
         self._watched: Final[dict[Watcher, _Watched]] = {}
         self._dropped: Final[deque[tuple[Watcher, _Watched]]] = deque()
@@ -217,7 +216,7 @@ class WatchTable:
 
     @property
     def needs_sweep(self) -> bool:
-        """True while the table still holds watches of closed connections, which `sweep` must remove (invariant 4)."""
+        """True while the table still holds watches of closed connections. Call `sweep` to remove them."""
         return len(self._dropped) > 0
 
     def sweep(self) -> None:
@@ -335,7 +334,10 @@ class WatchTable:
     # Counts and listings. ZooKeeper's four-letter words show the data table only, mntr counts both.
 
     def watch_count(self) -> int:
-        """Returns mntr's zk_watch_count. As in ZooKeeper, a persistent watch counts as a data and a child watch."""
+        """Returns the number of watches, for mntr's zk_watch_count.
+
+        As in ZooKeeper, a persistent watch counts twice: as a data watch and as a child watch.
+        """
         count = 0
         for watched in self._watched.values():
             count += _data_count(watched) + len(watched.child)
