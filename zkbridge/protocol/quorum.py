@@ -39,7 +39,10 @@ class QuorumStatus:
     proposal_bytes: tuple[int, int, int] = (-1, -1, -1)
     """The sizes of the last, the smallest and the largest write to the Raft log, or -1 if there was none."""
     writer_id: int = -1
-    """The server that validates and commits all writes, normally the leader."""
+    """The ID of the leader to which this server forwards writes, or its own ID if it is that leader.
+
+    During a change of leader, this is the former leader until the new leader's first write is applied.
+    """
     forwards: int = 0
     """The number of requests that this server has forwarded to the leader and that have no result yet."""
     forward_lag_ms: int = 0

@@ -78,8 +78,8 @@ def encode_connect_response(
 ) -> bytes:
     """Encodes the reply to a connect request.
 
-    `with_read_only` appends the readOnly byte. Set it only if the request had that byte, which ZooKeeper 3.3 clients
-    and the Go client go-zk omit.
+    The reply ends with an optional readOnly byte, whose value is `is_read_only`. Pass `with_read_only=True` to include
+    the byte, but only if the request had one. ZooKeeper 3.3 clients and the Go client go-zk send none.
     """
     assert len(password) == PASSWORD_BYTES
     tail = bytes((is_read_only,)) if with_read_only else b""

@@ -19,7 +19,10 @@ _EVERY_HOST: Final = "0.0.0.0"
 
 
 class MembershipError(ValueError):
-    """A membership line is invalid. The message is one line that starts with the key."""
+    """An ensemble setting such as `server.1=...` is invalid.
+
+    The error message is one line that starts with the setting's name.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,10 +59,10 @@ class Membership:
 
 
 def members_of(properties: Mapping[str, str], is_multi_address: bool, version: int = 0) -> Membership:
-    """Parses the `server.N`, `group.N` and `weight.N` keys among `properties`. Raises MembershipError.
+    """Parses the `server.N`, `group.N` and `weight.N` settings in `properties`. Raises MembershipError.
 
-    As in ZooKeeper, a `version` key overrides the parameter `version`, and any key that starts with `group` or `weight`
-    makes the quorum hierarchical.
+    `version` is the config version to use if `properties` has none. As in ZooKeeper, any setting whose name starts with
+    `group` or `weight` makes the quorum hierarchical.
     """
     lines: dict[int, ServerLine] = {}
     group_of: dict[int, int] = {}

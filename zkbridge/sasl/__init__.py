@@ -1,4 +1,7 @@
-"""SASL authentication for clients: the DIGEST-MD5 exchange (`digest_md5`) and the JAAS file of users (`jaas`).
+"""SASL authentication for clients.
 
-Both modules do no I/O and import only the standard library. `server.frontend.sasl` uses them for a client connection.
+- `digest_md5`: the server side of the DIGEST-MD5 exchange
+- `jaas`: the parser of the JAAS file that lists the users
+
+The package does no I/O and imports only the standard library. It is used by `server.frontend.sasl`.
 """

@@ -31,10 +31,11 @@ _KNOWN: Final = frozenset((*_NEEDED, "qop", "charset", "authzid"))
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The result of processing one SASL message (token) from a client.
+    """The result of processing one SASL message from a client.
 
-    `token` is the server's reply. If authentication failed, `token` is None and `reason` says why. `user` is set once
-    authentication has succeeded.
+    - `token`: the SASL message to send back, or None if authentication failed
+    - `user`: the user's name once authentication has succeeded, and None until then
+    - `reason`: why authentication failed
     """
 
     token: bytes | None

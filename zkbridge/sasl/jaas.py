@@ -55,10 +55,10 @@ class _Token:
 
 
 def users_of(text: str, section: str) -> dict[str, str]:
-    """Returns the password of each user in a section's `user_NAME="password"` options. Raises JaasError.
+    """Returns each user's password, from the `user_NAME="password"` options in a JAAS section. Raises JaasError.
 
-    As in ZooKeeper's SaslServerCallbackHandler, the options of every login module in the section count, whatever the
-    module's class and control flag. A Kerberos module is rejected, because it would switch ZooKeeper to GSSAPI.
+    Like ZooKeeper's SaslServerCallbackHandler, it reads every login module in the section, regardless of class and
+    control flag. A Kerberos module is an error, because ZooKeeper would then use GSSAPI instead of DIGEST-MD5.
     """
     modules = parse_jaas(text).get(section)
     if modules is None:

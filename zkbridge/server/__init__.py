@@ -1,16 +1,20 @@
 """The ZooKeeper server's I/O code: sockets, tasks, clocks and signals.
 
 In reading order:
-- `app` runs one server, with `startup`, `loading`, `ports`, `drain`, `stopping`, `start_report` and `flag_names`.
-- `mode` is the base class of the three ways to run: `standalone`, `ensemble` and `external` (on an external etcd). The
-  first two run the store in this process, and share the package `embedded`.
-- `state` holds the server's in-memory state, including `availability`, `plan_rules` and `statistics`.
-- `connection` and `frontend` receive requests and answer reads. `writes` turns write requests into etcd operations, and
-  `sessions` handles sessions.
-- `feed` applies the store's revisions to the in-memory tree, and `outage` disconnects clients while the store is
-  unreachable.
-- `writer` decides when this server may write to the store, and `monitoring` reports on the server.
-- `clock` and `request_cost` measure time and work.
+- `app`: the life of one server, from start to shutdown
+- `startup`, `loading`, `ports`, `drain`, `stopping`, `start_report`, `flag_names`: the details of start and shutdown
+- `mode`: the base class of the three ways to run a server
+- `standalone`, `ensemble`: the two ways to run with the store in this process; their shared code is in `embedded`
+- `external`: the way to run on an external etcd
+- `state`, `availability`, `plan_rules`, `statistics`: the server's in-memory state
+- `connection`, `frontend`: client connections, request routing and reads
+- `writes`: the translation of write requests into etcd operations
+- `sessions`: the handling of sessions
+- `feed`: the updating of the in-memory tree from the store's revisions
+- `outage`: the disconnection of clients while the store is unreachable
+- `writer`: the rules for when this server may write to the store
+- `monitoring`: the data for four-letter words, the AdminServer and metrics
+- `clock`, `request_cost`: measures of time and work
 
 This package may import every other package of zkbridge except `cli`, `commands` and `testing`.
 

@@ -10,10 +10,11 @@ STARTING: Final = "the tree is not loaded yet"
 
 @final
 class Availability:
-    """Records why the server currently refuses clients. Each of the two reasons is a text, and is empty if unused.
+    """Whether the server currently refuses clients, and why.
 
-    - While `reason` is set, all clients are refused. If `is_read_only` is set too, read-only clients are still served.
-    - While `new_connections_reason` is set, only connect requests are refused. Connected clients are still served.
+    - `reason`: why all clients are refused, or "" if they are served
+    - `is_read_only`: True if read-only clients are served despite `reason`
+    - `new_connections_reason`: why new connections are refused while existing ones are still served, or ""
     """
 
     __slots__ = ("_offers_read_only", "is_read_only", "new_connections_reason", "reason")

@@ -1,14 +1,14 @@
 """One client connection: splits the socket's input into requests, and buffers the replies.
 
-The connection is an asyncio Protocol, not a task with streams, because waking a task for each read costs more than a
-request. `_stream` holds incomplete frames, `pipeline` the unanswered requests, and `output` the bytes to send next.
+The connection is an asyncio Protocol and has no task, because waking a task takes longer than handling a request.
+Incomplete frames are kept in `_stream`, unanswered requests in `pipeline`, and unsent bytes in `output`.
 
 Invariants:
 1. All bytes reach the socket through `output`, in order. A watch event that is queued before a reply is sent first.
 2. The server stops reading from a client that does not read its replies. The client is disconnected at OUTPUT_BYTES_MAX
    of unsent bytes.
 3. Bad input closes only this connection: no decoding error escapes from `data_received`.
-4. A batch of requests that costs more than `STEP_COST` waits in `_backlog`, and is processed in order over several
+4. If many requests arrive at once (estimated work above `STEP_COST`), they are processed in order over several
    event-loop iterations (see `etcdcore.slicing`). The socket is not read meanwhile.
 """
 
@@ -47,7 +47,8 @@ The limit is reached if a client stops reading while its watches keep firing.
 OUTPUT_STEP_BYTES: Final = 256 * 1024
 """How many bytes of replies the server builds for one client before it sends them and serves other clients.
 
-A small request can produce a megabyte, and only sending shows whether the client reads its replies (invariant 2).
+Without this limit, small requests with megabyte replies could fill the memory before the server notices that the client
+is not reading.
 """
 
 LINGER_S: Final = 1.0
@@ -234,13 +235,13 @@ class Connection(Watcher, SessionHolder):
         self._flush_and_throttle()
 
     def _pass_on(self, frames: list[bytes], cost: int) -> None:
-        """Passes received frames to the listener, which handles the requests. Raises ProtocolError.
+        """Passes received frames, in order, to the listener that handles requests. Raises ProtocolError.
 
-        `cost` estimates the work, in bytes. If it exceeds `STEP_COST`, the frames are queued and passed on in smaller
-        batches, so that other clients can be served in between. Frames never overtake queued frames.
+        `cost` is the estimated work: the frames' size in bytes plus a fixed amount for each frame. Above `STEP_COST`,
+        the frames are passed in several batches, so that other clients can be served in between.
         """
         if self._backlog is not None:
-            self._backlog.extend(frames)
+            self._backlog.extend(frames)  # Older frames are still queued, and must be handled first.
         elif cost > STEP_COST:
             self._backlog = deque(frames)
             self._pass_on_backlog()

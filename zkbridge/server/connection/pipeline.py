@@ -7,15 +7,16 @@ To plan a write is to validate the request and compute its etcd operations.
 | IN_FLIGHT | a write that was submitted to the store | when the write is applied |
 | REFUSED | a failed request; the error may depend on writes in flight | when those writes are applied |
 | READ | a read, ping or watch request behind another entry | at once |
-| UNPLANNED | a write that cannot be planned yet, or a write behind such a write | when it can be planned |
+| UNPLANNED | a write that cannot be planned yet, and every later write | when it can be planned |
 | BARRIER | a sync, or a reconfig while the members change | when the store completes it |
 
 A REFUSED entry is planned again if one of the writes in flight fails.
 
 Invariants:
-1. The server-wide `Intake` counts each entry from `append` until `popleft` or `clear`.
+1. The size of every queued entry is included in the server-wide total, which the class `Intake` keeps.
 2. A connection with an empty queue is always read, so other clients' requests cannot lock a client out.
-3. No write is planned while a BARRIER entry is ahead of it, because a read between the two must not see the write.
+3. A write is not planned until every earlier BARRIER entry has finished. Otherwise a read that is queued behind the
+   BARRIER entry could see a write that the client sent after that read.
 """
 
 from __future__ import annotations
@@ -64,7 +65,7 @@ class Pending:
     - `is_ready` means that the reply can be sent. Reads do not use the flag.
     - `is_held` delays the reply to a successful write until `release` is called.
     - `awaited_key` is an etcd key that this write needs and that a write in flight may change.
-    - `is_awaited` means that a retry of this write is scheduled for when a write in flight finishes.
+    - `is_awaited` means that this write waits for another write, and will be retried when that write finishes.
     """
 
     __slots__ = (
@@ -106,7 +107,7 @@ class Pending:
     def mark_unplanned(self) -> None:
         """Marks the write as not yet submitted to the store.
 
-        Do not call this method directly. Call `Pipeline.plan_later`, which also counts the connection's waiting writes.
+        Only `Pipeline.plan_later` may call this method, because the pipeline keeps a count of such writes.
         """
         self.kind = UNPLANNED
 
@@ -115,9 +116,9 @@ class Pending:
         self.awaited_key = key
 
     def begin_wait(self) -> bool:
-        """Marks the request as waiting for another write to finish.
+        """Marks the request as waiting for another write to finish. Returns False if it was already waiting.
 
-        Returns True if the caller has to schedule the request's retry, and False if a retry is already scheduled.
+        If the result is True, the caller must arrange to retry the request after that write.
         """
         is_first = not self.is_awaited
         self.is_awaited = True
@@ -139,8 +140,7 @@ class Pending:
     def hold(self) -> None:
         """Delays the reply until `release` is called, even if the write is applied earlier.
 
-        A reconfig that removes this server needs the delay: the server leaves the cluster after the write, and only
-        then answers.
+        For example, if a reconfig removes this server, the reply must wait until the server has left the cluster.
         """
         self.is_held = True
 
@@ -150,10 +150,10 @@ class Pending:
         self.is_ready = True
 
     def mark_refused(self, code: int, body: bytes, *, is_ready: bool) -> None:
-        """Stores the reply to a request that changes nothing. The reply is usually an error.
+        """Stores the reply, usually an error, to a request that changes nothing.
 
-        Pass `is_ready=False` if the reply is correct only provided that the writes in flight succeed. An example is
-        NodeExists for a znode that is still being created.
+        Pass `is_ready=False` if the reply must wait because it depends on a write in flight. An example is NodeExists
+        for a znode that is still being created.
         """
         self.kind = REFUSED
         self.code = code
@@ -244,11 +244,9 @@ class Pipeline:
         self.unplanned_count -= 1
 
     def complete_earlier_syncs(self, decided: Pending) -> None:
-        """Marks the syncs that are queued ahead of the finished write `decided` as ready to be answered.
-
-        A sync waits until this server has applied everything that was committed when the sync arrived. The write was
-        submitted after the sync arrived, so the write's result shows that this point is reached.
-        """
+        """Marks every sync request that is queued before `decided`, a finished write, as ready to be answered."""
+        # A sync waits until this server has applied everything that was committed when the sync arrived. The write was
+        # submitted after the sync arrived, so the write's result proves that those commits are applied.
         entries = self.entries
         if entries and entries[0].kind == BARRIER:
             for entry in entries:
@@ -293,10 +291,10 @@ class Pipeline:
         return count >= PENDING_REQUESTS_MAX or self.held_bytes > HELD_BYTES_MAX or self._intake.is_full
 
     def may_resume_reading(self) -> bool:
-        """Returns whether so few requests are unanswered that the server may read the paused socket again.
+        """Returns whether the server may resume reading a socket that it paused for too many unanswered requests.
 
-        The connection has to fall to half the limits that paused it, so that reading does not stop and start
-        constantly.
+        The number and the size of those requests must first drop to half their limits, so that reading does not stop
+        and start constantly.
         """
         count = len(self.entries)
         if not count:

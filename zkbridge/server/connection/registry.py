@@ -1,8 +1,9 @@
 """Tracks the open connections, their number per client address, and which connections have output to send.
 
 Invariants:
-1. A connection is in `clients` from before its first byte until its socket is closed.
-2. `Connection.send` adds a connection to `dirty` when it queues the first frame since the last flush.
+1. A connection is registered before its first byte is read, and stays registered until its socket is closed.
+2. When `Connection.send` queues a connection's first frame since the last flush, it adds the connection to
+   `OpenConnections.dirty`, the list of connections to flush.
 """
 
 from __future__ import annotations

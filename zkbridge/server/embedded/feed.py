@@ -1,8 +1,4 @@
-"""Receives the revisions and notifications of the embedded store.
-
-Each new leader writes its id to a special etcd key, the fence key. This module also reports changes of that key to
-`FencedRole`, which starts and stops this server's writing.
-"""
+"""Receives the revisions and notifications of the etcd store that runs in this process."""
 
 from __future__ import annotations
 
@@ -31,8 +27,8 @@ REMEDY_NO_SPACE: Final = "free some space: writes and new sessions then resume a
 class EmbeddedFeed(RevisionFeed):
     """Applies the embedded store's revisions to the in-memory tree.
 
-    Each new leader writes its id to a special etcd key, the fence key. This class reports changes of that key to
-    `role`, which starts and stops this server's writing.
+    It also notifies `role` when a new leader writes its id to the store (to the "fence key"). `role` is the object that
+    decides whether this server may write.
     """
 
     def __init__(

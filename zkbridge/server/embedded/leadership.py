@@ -11,9 +11,10 @@ from zkbridge.server.writer.role import FencedRole
 
 @final
 class RoleSwitch(LeadershipListener):
-    """Starts this server's writing when it becomes the Raft leader, and stops it when the server loses the leadership.
+    """Enables writes to the store when this server becomes the Raft leader, and disables them when it steps down.
 
-    The `observers` are notified of each change of leader first.
+    `observers` are other listeners, not ZooKeeper observers. They are notified of each change of leader before writes
+    are enabled or disabled.
     """
 
     def __init__(self, backend: FencedBackend, role: FencedRole, observers: Sequence[LeadershipListener] = ()) -> None:

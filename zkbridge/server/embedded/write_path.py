@@ -20,8 +20,8 @@ from zkbridge.tree.overlay import Overlay
 class EmbeddedWritePath:
     """The objects with which a standalone server or an ensemble's leader writes to the embedded store.
 
-    `nonce` is a random number that is drawn when the process starts. Forwarded requests and a new leader's first write
-    contain the nonce, so that they are not confused with those from before a restart.
+    `nonce` is a random number that identifies this run of the process. The server puts it into the requests that it
+    forwards and into its first write as the leader, to distinguish them from those of an earlier run.
     """
 
     def __init__(self, state: ServerState, backend: FencedBackend) -> None:

@@ -30,11 +30,10 @@ The delay gives a reconfig in progress time to update the znode.
 
 @final
 class MembershipRecord:
-    """Compares /zookeeper/config with the Raft membership. On the leader, corrects the znode if they differ.
+    """Keeps /zookeeper/config equal to the Raft membership. Only the leader writes the znode.
 
-    `first_lines` are the `server.N` lines of the configuration file. `is_enabled` is ZooKeeper's `reconfigEnabled`.
-    With reconfig disabled, the znode is written only if its members are wrong. With reconfig enabled, it is also
-    written once to replace the initial config version, 0.
+    `first_lines` are the `server.N` lines of the configuration file. `is_enabled` is ZooKeeper's `reconfigEnabled`. If
+    it is True, a znode that still has the initial config version 0 is rewritten even if it lists the right members.
     """
 
     def __init__(

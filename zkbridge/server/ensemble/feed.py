@@ -52,9 +52,10 @@ class EnsembleFeed(EmbeddedFeed):
         self._own_note_prefix = encode_note_prefix(member_id)
 
     def decision_applied(self, revision: int, events: list[StoreEvent], note: bytes) -> None:
-        """Applies the leader's transaction for a forwarded request. If this server forwarded it, answers the client.
+        """Applies a committed transaction that resulted from a request which some server forwarded to the leader.
 
-        `note` is the transaction's metadata, which identifies the request and contains the result.
+        If the request came from a client of this server, also answers that client. `note` is the transaction's
+        metadata, which identifies the request and contains its result.
         """
         if self.held is not None:
             self.held.append(partial(self.decision_applied, revision, events, note))

@@ -235,8 +235,8 @@ class _ForwardedClose(ForwardedRequest):
 class _ForwardedOpening(ForwardedRequest):
     """A request to create a session, forwarded to the leader.
 
-    If the request fails, `applicant` is notified. Success needs no callback, because the client is answered when this
-    server applies the write that creates the session.
+    A failure is reported to `applicant`, the object that asked for the session. On success, the client is answered when
+    this server applies the write that creates the session.
     """
 
     __slots__ = ("_applicant", "_opener", "_password", "_session_id", "_timeout_ms")

@@ -43,17 +43,20 @@ from zkbridge.tree.acl import Credentials
 from zkbridge.tree.overlay import Overlay
 
 CONTEXTS_KEPT_MAX: Final = 10_000
-"""The most sessions of other servers for which the leader caches a `PlanContext` (the settings for validation)."""
+"""The maximum size of the leader's cache of `PlanContext` objects (one session's settings for validating writes)."""
 
 IN_FLIGHT_MAX: Final = 20_000
-"""Forwarded requests wait while this many writes are in flight. The store drops writes beyond about 260,000."""
+"""The number of writes in flight at which the leader stops submitting forwarded requests, and queues them.
+
+The value is far below the store's own limit of about 260,000, beyond which the store drops writes.
+"""
 
 SMALL_REQUEST_BYTES: Final = 1024
 SMALL_IN_FLIGHT_MAX: Final = 1024
-"""While fewer writes than this are in flight, the leader processes a small forwarded request at once.
+"""The number of writes in flight from which even small forwarded requests may be postponed.
 
-A large request, or any request under a higher load, waits if the current event-loop iteration has already spent too
-much time on expensive work.
+The leader postpones a request if the current event-loop iteration has used up its time. Below this number, it postpones
+only large requests.
 """
 
 
@@ -61,8 +64,8 @@ much time on expensive work.
 class _ForwardingServer:
     """The leader's record of another server that forwards requests to it.
 
-    `nonce` is a random number that the other server draws at startup, so a restarted server gets a new record. `name`
-    is stored with each session of that server, to show which server the client is connected to.
+    - `nonce`: a random number that the other server draws at startup, so a restarted server gets a new record
+    - `name`: the other server's name, by which a session records which server its client is connected to
     """
 
     __slots__ = ("_last_number", "member_id", "name", "nonce")
@@ -74,7 +77,10 @@ class _ForwardingServer:
         self._last_number = 0
 
     def accept_number(self, number: int) -> bool:
-        """Records the request number. Returns False if the request is a duplicate (invariant 1)."""
+        """Records the sequence number of a forwarded request. Returns False for a duplicate.
+
+        A request is a duplicate if its number is not greater than the last accepted number.
+        """
         if number <= self._last_number:
             return False
         self._last_number = number
@@ -255,7 +261,7 @@ class ForwardedWrites(WriterTask):
     # Refused and waiting requests
 
     def refused(self, request: _Request) -> None:
-        """Queues a request for a retry after the store has rejected it. It runs before the session's later requests."""
+        """Queues a request that the store rejected, to be retried before the later requests of the same session."""
         if self._is_writer:
             queue = self._queues.get(request.session_id)
             if queue is None:

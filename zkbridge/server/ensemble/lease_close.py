@@ -1,9 +1,10 @@
 """Ends a session that has very many ephemerals by revoking the session's etcd lease.
 
-An ordinary close is a transaction that lists every ephemeral. If building and replicating that transaction takes an
-election timeout, the leader is deposed, and so is each following leader. A lease revocation is a small log entry that
-deletes the same keys in one revision. The deletion runs after the entry is committed, so a change of leader cannot undo
-it. A later write updates the pzxid of the parent znodes.
+An ordinary close is a transaction that lists every ephemeral. If that transaction takes an election timeout to build
+and replicate, the leader loses its leadership. Each new leader then retries the close and fails in the same way.
+
+A lease revocation is a small log entry that deletes the same keys in one revision. The deletion runs after the entry is
+committed, so a change of leader cannot undo it. A later write updates the pzxid of the parent znodes.
 
 Invariants:
 1. No write is validated until the revocation is applied, because validation would still see the ephemerals.
@@ -26,9 +27,10 @@ from zkbridge.types import hex_of
 _log = structlog.get_logger()
 
 PLANNED_EPHEMERALS_MAX: Final = 20_000
-"""The most ephemerals that one closeSession transaction deletes. A larger session ends by a lease revocation.
+"""The maximum number of ephemerals that one closeSession transaction deletes.
 
-Without mypyc, five times as many ephemerals would take a whole default election timeout.
+A session with more ephemerals is ended by revoking its etcd lease. The limit keeps the transaction to about a fifth of
+the default election timeout, even without mypyc.
 """
 PLANNED_PATHS_LENGTH_MAX: Final = 1024 * 1024
 """The greatest total length, in characters, of the ephemerals' paths in one closeSession transaction."""

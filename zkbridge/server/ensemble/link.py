@@ -133,10 +133,10 @@ class WriterLink(WriterTask):
     # Events from the log
 
     def fence_seen(self, value: bytes, writer_id: int) -> None:
-        """Handles the current value of the fence key, an etcd key to which each new leader writes a unique value.
+        """If a new leader has taken over, sends it every forwarded request that has no result yet.
 
-        A changed value means that `writer_id` has taken over as the leader. All forwarded requests that have no result
-        yet are then sent to that leader.
+        `value` is the current value of the fence key, an etcd key that each new leader overwrites with a unique value.
+        `writer_id` is the Raft member id of the leader that wrote `value`.
         """
         if value != self._fence_value:
             self._fence_value = value

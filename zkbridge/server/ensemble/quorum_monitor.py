@@ -13,13 +13,12 @@ New connections are refused early, since a new client loses nothing by trying an
 (go-zookeeper) would wait for their first reply much longer than their session lasts.
 
 Without a majority, the server cannot learn the result of a write or a sync. So a client that waits for such a result is
-disconnected sooner, within one election timeout. This shorter limit does not apply while a voter is dead and the others
-are still connected. One busy peer can then interrupt the majority for a moment, and the death of a leader must not
-disconnect the other servers' clients.
+disconnected sooner, within one election timeout. The exception is when a voter has disconnected but a majority is still
+connected, as after a leader's crash. A single busy peer can then look like a lost majority for a moment, and a leader's
+crash must not disconnect the other servers' clients.
 
-A server lags when its disk is stuck or full, or while it awaits a snapshot. The monitor samples the leader's commit
-index once per election timeout. The server counts as lagging if it has not yet applied the index that was sampled five
-samples ago. The monitor counts samples, not seconds, so that a long pause of this process counts as one sample.
+A server lags if it has not yet applied what the leader had committed five election timeouts ago. That happens when its
+disk is stuck or full, or while it awaits a snapshot.
 
 A read is therefore stale by at most nine election timeouts: five for the lag, two until a follower notices that its
 leader is gone, and two more if that leader had lost its majority and had to notice that first.
@@ -53,15 +52,15 @@ NO_LEADER_ELECTIONS: Final = 5
 The time is enough for a split vote and a new election.
 """
 NEW_CONNECTIONS_ELECTIONS: Final = 1
-"""How many election timeouts without a leader or a majority pass before the server refuses new connections.
+"""The time, in election timeouts, from losing the leader or the majority until new connections are refused.
 
-Without a majority, the clients that wait for a write are disconnected after the same time.
+If the majority is lost, clients that are waiting for a write are also disconnected after this time.
 """
 NO_MAJORITY_ELECTIONS: Final = 3
-"""How many election timeouts without contact with a majority pass before the server disconnects its clients.
+"""The time, in election timeouts, from losing contact with the majority until all clients are disconnected.
 
-When one of three servers has died, the majority depends on a single peer. If that peer is merely busy, the delay gives
-it time to answer.
+The delay keeps a peer that is merely busy from causing an outage, for example when one of three servers is already
+down.
 """
 CONTACT_CHECKS: Final = 10
 """How often per election timeout the contact with the majority is checked."""
@@ -176,13 +175,11 @@ class QuorumMonitor(LeadershipListener):
         self._refusal_timer = self._outage_timer = None
 
     async def serve_contact(self) -> None:
-        """Checks periodically that this server is in contact with a majority, and refuses clients if it is not.
-
-        Timers can fire late. So the method acts two check intervals before each time limit, in order not to exceed it.
-        """
+        """Checks periodically that this server is in contact with a majority, and refuses clients if it is not."""
         interval_ms = self._election_ms / CONTACT_CHECKS
         while True:
             await asyncio.sleep(interval_ms / 1000)
+            # Timers can fire late. Adding two intervals makes the server act early enough to keep its time limits.
             elections = (self._ensemble.cut_off_ms() + 2 * interval_ms) / self._election_ms
             if elections < NEW_CONNECTIONS_ELECTIONS:
                 if self._availability.new_connections_reason == NO_MAJORITY:
@@ -210,6 +207,7 @@ class QuorumMonitor(LeadershipListener):
 
         The check uses only local state and sends no messages.
         """
+        # Lag is measured in checks, not in seconds, so that a long pause of this process counts as only one check.
         committed = self._committed
         while True:
             await asyncio.sleep(self._election_s)

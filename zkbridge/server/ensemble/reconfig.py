@@ -5,8 +5,8 @@
 3. The request becomes an ordinary write of /zookeeper/config, which also produces the reply.
 4. If this server is to leave, it is removed last, since a removed member receives no more writes.
 
-The Raft membership is authoritative, and `config_node` corrects /zookeeper/config if it differs. A request waits for
-that correction, because a request that builds on an outdated znode could add a member again that has just left.
+Before step 1, the request waits until /zookeeper/config matches the Raft membership, which is authoritative (see the
+module `config_node`). With an outdated znode, the request could re-add a member that has just left.
 
 Differs: ZooKeeper applies a request's changes atomically. zkbridge applies them one by one, and does not undo earlier
 changes if a later change is refused. So everything that can be checked is checked before the first change.
@@ -45,7 +45,7 @@ _BODY: Final = 8
 RETRY_TIMEOUT_S: Final = 10.0
 """How long a membership change is retried if it is refused because members are down or lag.
 
-The time exceeds the 5 s of contact that the Raft leader requires before it counts a member as healthy.
+The value must exceed 5 s, because the Raft leader considers a member healthy only after it has been connected for 5 s.
 """
 RETRY_PAUSE_S: Final = 0.2
 CHECK_INTERVAL_S: Final = 1.0
@@ -53,7 +53,7 @@ CHECK_INTERVAL_S: Final = 1.0
 PROBE_TIMEOUT_S: Final = 2.0
 """A joining server counts as running if its quorum port accepts a connection within this time."""
 LEAVE_PAUSE_S: Final = 0.01
-"""How often a server that a reconfig removes checks whether the new /zookeeper/config has been written."""
+"""The polling interval while this server waits for /zookeeper/config to be written before it leaves the ensemble."""
 
 
 @final
@@ -232,12 +232,12 @@ class Reconfiguration(Reconfigurer):
     def _member_of(self, line: ServerLine, members: Sequence[EnsembleMember]) -> EnsembleMember | None:
         """Returns the Raft member that a `server.N` line of a reconfig request refers to, or None.
 
-        The member is looked up by the line's addresses. The request may be changing those addresses, so the second
-        attempt uses the addresses that server N currently has in /zookeeper/config.
+        The member is found even if the line changes its addresses.
         """
         member = member_of(line, members)
         if member is not None:
             return member
+        # The request may be changing server N's addresses, so try the addresses that /zookeeper/config has for N.
         before = self._shown_line(line.server_id)
         return None if before is None else member_of(before, members)
 

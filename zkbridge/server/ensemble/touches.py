@@ -1,11 +1,11 @@
 """Reports active sessions to the leader, which expires all sessions of an ensemble.
 
-Each server reports twice a tick. When a report arrives, the leader restarts the timeouts of the sessions in it, and
-acknowledges the report. A report can be lost, so its sessions are repeated in later reports until one is acknowledged.
+Each server sends a report twice a tick. The leader restarts the timeouts of the reported sessions, and acknowledges the
+report. Reports can be lost, so a server keeps reporting a session until the leader acknowledges it.
 
-If a server gets no acknowledgement for a whole session timeout, it disconnects that session's client. The server counts
-from when it sent the last acknowledged report, and the leader from when that report arrived. So the client is
-disconnected before the leader expires the session.
+If a server gets no acknowledgement for a whole session timeout, it disconnects that session's client. This happens
+before the leader expires the session, because the server's timer starts when a report is sent, and the leader's timer
+only when that report arrives.
 """
 
 from __future__ import annotations

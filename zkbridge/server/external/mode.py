@@ -25,12 +25,10 @@ from zkbridge.tree.overlay import Overlay
 from zkbridge.tree.znode import INT32_MAX
 
 EXTERNAL_LEASE_SLACK_MS: Final = 30_000
-"""The fixed part of the margin by which the TTL of a session's etcd lease exceeds the session's timeout.
+"""Extra time in the TTL of a session's etcd lease, so that the session survives the death of its server.
 
-The whole margin is this value plus twice the maximum session timeout. It lets a session survive the death of its
-server. The other servers notice the death after about 12 s, and then give the client a full timeout to reconnect. The
-lease must last until then. Its last renewal may have been a third of a timeout before the death, and the client may
-have negotiated a longer timeout since the lease was granted.
+The TTL is the session timeout, plus this value, plus twice the maximum session timeout. The lease must last while the
+other servers notice the death (about 12 s) and then give the client a full timeout to reconnect.
 """
 
 
@@ -63,6 +61,8 @@ class ExternalMode(Mode):
                 keyspace=keyspace,
                 owners=state.owners,
                 moves=SessionMoves(backend, committer, overlay, table, keyspace, state.owners),
+                # Two maximum timeouts are added: the lease's last renewal may be a third of a timeout old when a server
+                # dies, and the client may have negotiated a longer timeout since the lease was granted.
                 lease_slack_ms=EXTERNAL_LEASE_SLACK_MS + 2 * table.negotiate(INT32_MAX),
             ),
             session_ids=SessionIds(config.server_id, wall_ms()),
