@@ -247,7 +247,7 @@ class PeriodicTasks:
                 await asyncio.sleep(min(self._pace.step_ends(perf_counter(), thread_time()), HASH_PAUSE_MAX_S))
 
     def _log_compaction(self, run: CompactionRun, took_s: float) -> None:
-        """Logs etcd's event for each finished compaction. The hash is 0 if none was computed."""
+        """Writes etcd's log line "finished scheduled compaction". Its `hash` is 0 if no HashKV was computed."""
         if not self._config.log_maintenance:
             return
         for revision in run.revisions:

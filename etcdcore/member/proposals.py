@@ -77,10 +77,10 @@ class OrderListener(ABC):
 
     @abstractmethod
     def command_ordered(self, command: "Command") -> None:
-        """Called on the leader when a command from any member gets its position in the log order.
+        """Called on the leader when it queues a command for the log, whichever member the command came from.
 
-        The command will be applied after all commands submitted on the leader so far, and before all later ones.
-        Commands submitted with `leader_only=True` are not reported.
+        Commands are applied in the order in which the leader queues them. Those submitted with `leader_only=True` are
+        not reported.
         """
 
 

@@ -340,8 +340,8 @@ class WalWriter:
     def _wait(self) -> int:
         """Blocks the writer thread until `_wake` is called or, on a full disk, until the next retry is due.
 
-        If the build has the C library, the thread waits inside that library and executes the writes that the event loop
-        sends there. Returns the errno if such a write fails, otherwise 0.
+        In the compiled build the thread spends this time in our C code (`gil_free_writes`), which performs simple log
+        writes for the event loop. Returns the errno if such a write fails, otherwise 0.
         """
         timeout_s = None if self._full is None else self._retry_s
         if self._gil_free is not None:

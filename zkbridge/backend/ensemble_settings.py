@@ -23,7 +23,8 @@ class EnsembleSettings:
     client_url: str = ""
     """This server's address for ZooKeeper clients.
 
-    The server publishes it in the Raft member list, which shows the other servers that this server has started.
+    The server publishes the address in the Raft member list. Other servers treat a published address as proof that this
+    server has started.
     """
     has_roster: bool = False
     """True if the members are configured by ZooKeeper's `server.N` lines rather than by etcd-style flags.

@@ -222,7 +222,7 @@ class ForeignRevision:
         self.counts: Final[list[CreatedCountSet]] = []
         self.sessions: Final[list[Change]] = []
         self._is_open: Final[dict[int, bool]] = {}
-        """Maps each session that this revision opens to True, and each that it closes to False."""
+        """The new state of each session that this revision changes: True if opened, False if closed."""
         self.problems: Final[list[str]] = []
         """One message for each key whose event was discarded, with the reason."""
 

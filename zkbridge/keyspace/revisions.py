@@ -73,7 +73,7 @@ class KeyRevisions:
         return b""
 
     def reset(self, revision: int) -> None:
-        """Forgets all keys. The caller then passes the store's state at `revision` to `record_events`."""
+        """Forgets all keys. The caller must then read all keys at `revision` and pass each page to `record_events`."""
         self._revisions.clear()
         self._versions.clear()
         self._forget_deletions(revision)

@@ -29,8 +29,8 @@ Chain = list[GuardedWrite]
 def operation_count(write: GuardedWrite) -> int:
     """Returns the size of a write as counted against etcd's limit `--max-txn-ops`.
 
-    That is the number of its compares or of its operations, whichever is larger. The operations include one extra,
-    because the session's next write may be nested in this write.
+    That is the number of its compares or of its operations, whichever is larger. One more operation is reserved for a
+    nested transaction, which may carry the session's next write.
     """
     return max(len(write.guards), len(write.puts) + len(write.deletes) + 1)
 

@@ -89,7 +89,7 @@ class EtcdBackend(ExternalBackend):
         self._read_error: EtcdError | None = None
         self._unreachable_reason = ""
         self._last_contact_s = 0.0
-        """The time of etcd's last response to a read or on the watch. Such a response shows that etcd has a quorum."""
+        """When etcd last answered a read or sent a watch response. Either one shows that etcd has a quorum."""
         self._barriers: list[BarrierToken] = []
         self._has_barrier_task = False
         self._arrivals: Arrivals

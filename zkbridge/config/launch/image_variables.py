@@ -1,4 +1,6 @@
-"""Finds access restrictions in the environment variables of the official, Bitnami and Confluent ZooKeeper images.
+"""Detects the variables with which the official, Bitnami and Confluent ZooKeeper images enable authentication or TLS.
+
+A server that ignored such a variable would run unprotected, so it refuses to start instead.
 
 Sources: docker-entrypoint.sh of the official image, Bitnami's libzookeeper.sh and zookeeper-env.sh, and Confluent's
 zookeeper.properties.template.

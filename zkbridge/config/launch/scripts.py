@@ -81,7 +81,8 @@ class Evaluation:
     problems: list[tuple[str, bool]] = field(default_factory=list)
     """Pairs of (error message, may_restrict).
 
-    `may_restrict` is True if the code that failed might have set an access restriction. The server then does not start.
+    `may_restrict` is True if the failed part of a script such as `java.env` might have enabled authentication, TLS or
+    another access restriction. The server then does not start.
     """
 
     def report(self, problem: str, may_restrict: bool) -> None:

@@ -93,7 +93,11 @@ class EnsembleFeed(EmbeddedFeed):
 
 @final
 class EnsembleStoreListener(EmbeddedStoreListener):
-    """Passes the transactions of forwarded requests to `EnsembleFeed`, with the metadata that holds their results."""
+    """Receives the committed transactions of the requests that followers forwarded to the leader.
+
+    Each transaction carries the result of its request. This listener passes both to `EnsembleFeed`, which updates the
+    in-memory tree.
+    """
 
     def __init__(
         self,

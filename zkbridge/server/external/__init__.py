@@ -1,4 +1,4 @@
-"""Runs a server on an external etcd cluster, to which any number of servers write.
+"""The external mode: the store is an external etcd cluster, to which several servers write.
 
 In reading order: `mode`, `open`, `writes`, `feed`, `role`. Only `app` imports this package.
 """
