@@ -1,6 +1,6 @@
-"""Detects the variables with which the official, Bitnami and Confluent ZooKeeper images enable authentication or TLS.
+"""Finds the variables of other ZooKeeper images that enable authentication, TLS or another access restriction.
 
-A server that ignored such a variable would run unprotected, so it refuses to start instead.
+The server refuses to start unless its own settings enforce the same restriction.
 
 Sources: docker-entrypoint.sh of the official image, Bitnami's libzookeeper.sh and zookeeper-env.sh, and Confluent's
 zookeeper.properties.template.
