@@ -110,11 +110,11 @@ def fence_forgotten() -> Iterator[None]:
 def session_expired_by_two() -> Iterator[None]:
     """Makes the leader ignore the session activity that followers report, so that active sessions expire."""
 
-    def noted_only(self: EnsembleTouchReporter, member_id: int, report: SessionTouches) -> None:
+    def acknowledge_only(self: EnsembleTouchReporter, member_id: int, report: SessionTouches) -> None:
         if self._is_writer:
             self._ensemble.send(member_id, encode_message(TouchesAcknowledged(report.stamp)))
 
-    with plant(EnsembleTouchReporter, "take", noted_only):
+    with plant(EnsembleTouchReporter, "receive", acknowledge_only):
         yield
 
 
