@@ -13,6 +13,7 @@ from zkbridge.tree.acl import (
     WRITE,
     AclEntry,
     Credentials,
+    _verdicts,
     check_acl,
     fixup_acl,
     intern_acl,
@@ -144,23 +145,17 @@ def test_without_digest_authentication_a_digest_entry_is_invalid() -> None:
 
 
 def test_a_long_acl_is_walked_once_for_each_permission_and_connection() -> None:
-    class Counted(str):
-        __slots__ = ()
-
-        def __eq__(self, other):
-            compared.append(other)
-            return str.__eq__(self, other)
-
-        __hash__ = str.__hash__
-
-    compared = []
     others = [AclEntry(ALL, "digest", f"other{number}:h") for number in range(100)]
-    acl = (AclEntry(ALL, "digest", Counted("first:h")), *others, AclEntry(READ, "digest", "u:h"))
-    counts = []
-    for _ in range(3):
-        verdicts = [check_acl(acl, READ, USER), check_acl(acl, WRITE, USER), check_acl(acl, READ, ANONYMOUS)]
-        assert verdicts == [True, False, False]
-        counts.append(len(compared))
-    assert counts[0] == counts[2] > 0
+    acl = (*others, AclEntry(READ, "digest", "u:h"))
+
+    def check_all():
+        return [check_acl(acl, READ, USER), check_acl(acl, WRITE, USER), check_acl(acl, READ, ANONYMOUS)]
+
+    _verdicts.clear()
+    assert check_all() == [True, False, False]
+    # A second walk would restore the true results. Unlike counting comparisons, this also works on compiled code.
+    _verdicts.update({key: (held, not verdict) for key, (held, verdict) in _verdicts.items()})
+    assert check_all() == [False, True, True]
     assert not check_acl(acl[:-1], READ, USER)
     assert check_acl(acl, WRITE, USER.with_id("digest", "other7:h"))
+    _verdicts.clear()
